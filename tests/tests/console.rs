@@ -55,6 +55,26 @@ fn a_node_is_administered() {
 }
 
 #[test]
+fn the_official_mcp_clients_connect_with_oauth() {
+    run(&mut script("oauth-clients"));
+}
+
+#[test]
+fn oauth_refuses_bad_requests_and_grants_no_more_than_the_person_has() {
+    run(&mut script("oauth-protocol"));
+}
+
+#[test]
+fn an_oauth_grant_works_on_every_member_of_a_cluster() {
+    let cluster = Cluster::of(2);
+    cluster.cli(0).ok(["zone", "create", "lab"]);
+    cluster.move_zone("lab", &[1]);
+    run(script("oauth-cluster")
+        .env("URLS", cluster.url())
+        .env("KEY", cluster.key()));
+}
+
+#[test]
 fn content_never_runs_as_script() {
     run(&mut script("safety"));
 }

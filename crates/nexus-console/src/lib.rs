@@ -39,11 +39,16 @@ pub enum Page {
 /// page, whose script chooses the view.
 #[must_use]
 pub fn respond(page: Page, path: &str, request: &HeaderMap) -> Response<Bytes> {
+    // An OAuth client that opens the consent page in a pop-up must keep its handle on that window.
+    let opener_policy = match (page, path) {
+        (Page::Console, "/console/authorize") => "unsafe-none",
+        _ => "same-origin",
+    };
     let response = Response::builder()
         .header(X_FRAME_OPTIONS, "DENY")
         .header(X_CONTENT_TYPE_OPTIONS, "nosniff")
         .header(REFERRER_POLICY, "no-referrer")
-        .header("cross-origin-opener-policy", "same-origin");
+        .header("cross-origin-opener-policy", opener_policy);
     let response = match path.strip_prefix("/console/assets/") {
         Some(name) => asset(response, name, request),
         None => index(response, page),

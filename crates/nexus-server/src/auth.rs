@@ -23,6 +23,7 @@ use nexus_service_api::{
 use percent_encoding::percent_decode;
 
 use crate::credential::{bearer, checked_session, needs_no_key};
+use crate::issuer::with_challenge;
 use crate::observe::RequestId;
 use crate::protocol::Protocol;
 use crate::recheck::Recheck;
@@ -66,7 +67,8 @@ pub(crate) async fn require_key<F: Future<Output = Response>>(
         .map(|it| shared.app.zone.tenant(&it.principal))
         .unwrap_or_default();
     if let Err(error) = context.and_then(|context| attach(shared, &mut parts, context)) {
-        return Protocol::of(parts.uri.path()).refuse(error);
+        let refusal = Protocol::of(parts.uri.path()).refuse(error);
+        return with_challenge(shared, &parts, refusal);
     }
     let request = Request::from_parts(parts, body);
     let recheck = Recheck::of(shared, &request);
@@ -259,6 +261,11 @@ async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
             )
         })?,
     };
+    if nexus_app::is_oauth_token(secret)
+        && let Some(people) = &shared.services.people
+    {
+        return people.oauth().authenticate(secret, parts.uri.path());
+    }
     if zone_of_key(secret) == Some(ROOT_ZONE) && !shared.is_root() {
         let who = shared.authenticate_in_root(secret).await?;
         return Ok(as_root_administrator(who, shared));

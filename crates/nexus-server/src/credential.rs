@@ -18,6 +18,12 @@ pub(crate) const METHODS: &str = "/auth/methods";
 pub(crate) const OIDC: &str = "/auth/oidc";
 pub(crate) const CALLBACK: &str = "/auth/callback";
 pub(crate) const AUTHZEN_CONFIGURATION: &str = "/.well-known/authzen-configuration";
+pub(crate) const RESOURCE_METADATA: &str = "/.well-known/oauth-protected-resource";
+pub(crate) const SERVER_METADATA: &str = "/.well-known/oauth-authorization-server";
+pub(crate) const AUTHORIZE: &str = "/oauth/authorize";
+pub(crate) const REGISTER: &str = "/oauth/register";
+pub(crate) const TOKEN: &str = "/oauth/token";
+pub(crate) const REVOKE: &str = "/oauth/revoke";
 pub(crate) const LINKS: &str = "/links/";
 const TRIGGERS: &str = "/triggers/";
 /// The calls of other clusters, whose messages contain their credentials.
@@ -37,15 +43,25 @@ pub(crate) fn needs_no_key(path: &str) -> bool {
         "/console",
         OIDC,
         CALLBACK,
+        AUTHORIZE,
         AUTHZEN_CONFIGURATION,
         SignIn::ROW.address,
     ];
     open.contains(&path)
+        || is_for_oauth_clients(path)
         || path.strip_prefix("/nexus.v1.") == Some(SignIn::ROW.method)
         || path.starts_with(ZONE_API)
         || path.starts_with("/console/")
         || path.starts_with(LINKS)
         || path.starts_with(TRIGGERS)
+}
+
+/// Returns whether OAuth clients call a route themselves. Such a route ignores cookies, so any web page
+/// may call it.
+pub(crate) fn is_for_oauth_clients(path: &str) -> bool {
+    [REGISTER, TOKEN, REVOKE].contains(&path)
+        || path.starts_with(RESOURCE_METADATA)
+        || path.starts_with(SERVER_METADATA)
 }
 
 /// Returns the secret from the `Authorization: Bearer` header.

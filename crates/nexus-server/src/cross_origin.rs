@@ -14,7 +14,20 @@ use http::header::{
 };
 use http::{HeaderValue, Method, StatusCode};
 
+use crate::credential::is_for_oauth_clients;
 use crate::shared::Shared;
+
+/// Returns whether a request comes from a web page that may call its route.
+pub(crate) fn is_allowed(shared: &Shared, request: &Request) -> bool {
+    request.headers().get(ORIGIN).is_some_and(|origin| {
+        is_for_oauth_clients(request.uri().path())
+            || shared
+                .services
+                .origins
+                .iter()
+                .any(|allowed| origin == allowed)
+    })
+}
 
 /// Middleware that responds to preflight requests and adds the CORS headers. Not every `OPTIONS`
 /// request is a preflight, because tus also uses that method.
@@ -29,8 +42,7 @@ pub(crate) async fn allow(
         ACCESS_CONTROL_REQUEST_HEADERS,
     ];
     let [origin, method, headers] = names.map(|name| request.headers().get(name).cloned());
-    let origins = &shared.services.origins;
-    let origin = origin.filter(|origin| origins.iter().any(|allowed| origin == allowed));
+    let origin = origin.filter(|_| is_allowed(&shared, &request));
     let method = method.filter(|_| request.method() == Method::OPTIONS);
     let mut response = match method.filter(|_| origin.is_some()) {
         Some(method) => {

@@ -9,12 +9,13 @@ use axum::extract::{Extension, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use http::StatusCode;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, ORIGIN};
 use http_body_util::Full;
 use nexus_mcp::{Endpoint, Operations, Profile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::cross_origin;
 use crate::error_table::{JSON_RPC_INTERNAL, http_status, retry_after};
 use crate::protocol::{self, MCP};
 use crate::rest::whole;
@@ -49,8 +50,12 @@ fn endpoint(shared: &Shared, profile: Profile) -> Endpoint {
 }
 
 /// Serves a request for the profile at `index` in [`Profile::ALL`].
-async fn answer(index: usize, shared: Shared, request: Request) -> Response {
+async fn answer(index: usize, shared: Shared, mut request: Request) -> Response {
     let service = shared.mcp[index].get_or_init(|| endpoint(&shared, Profile::ALL[index]));
+    // The endpoint itself admits only the pages of this machine.
+    if cross_origin::is_allowed(&shared, &request) {
+        request.headers_mut().remove(ORIGIN);
+    }
     let (mut parts, body) = request.into_parts();
     // A session may keep the parts, which must not keep the zone alive.
     parts.extensions.remove::<Shared>();

@@ -20,7 +20,7 @@ use crate::observe::observe;
 use crate::rest::Problem;
 use crate::shared::Shared;
 use crate::{App, Services, s3, s3_request};
-use crate::{authzen, browsers, console, cross_origin, grpc, health, mcp, rest, rpc};
+use crate::{authzen, browsers, console, cross_origin, grpc, health, mcp, oauth, rest, rpc};
 use nexus_app::encoded::catalog;
 
 /// Returns a router that serves all protocols for `app`.
@@ -43,10 +43,11 @@ pub(crate) async fn route(zone: Shared, mut request: Request) -> Response {
     }
     static CROSS_ORIGIN: LazyLock<Router> =
         LazyLock::new(|| ROUTES.clone().layer(from_fn(cross_origin::allow)));
-    let router = match zone.services.origins.is_empty() {
-        true => ROUTES.clone(),
-        false => CROSS_ORIGIN.clone(),
-    };
+    let router =
+        match zone.services.origins.is_empty() && !cross_origin::is_allowed(&zone, &request) {
+            true => ROUTES.clone(),
+            false => CROSS_ORIGIN.clone(),
+        };
     request.extensions_mut().insert(zone);
     let Ok(response) = router.oneshot(request).await;
     response
@@ -77,6 +78,7 @@ fn routes() -> Router {
     let uncompressed = mcp::router()
         .merge(authzen::router())
         .merge(browsers::router())
+        .merge(oauth::router())
         .merge(rest::links::router())
         .merge(rest::triggers::router())
         .merge(grpc::router(catalog()))

@@ -28,6 +28,8 @@ mod agents;
 mod delegation;
 mod in_force;
 mod key_logins;
+mod oauth;
+mod oauth_tokens;
 mod passwords;
 mod people;
 mod record;
@@ -42,6 +44,8 @@ mod users;
 
 pub use in_force::InForce;
 pub use key_logins::{LOGIN_LINK_SECONDS, LoginRequest, LoginSecret, LoginStep};
+pub use oauth::{Consent, OAuth, TokenRequest, Tokens};
+pub use oauth_tokens::is_oauth_token;
 pub use people::{People, Voucher};
 pub use s3_credentials::{S3Holder, zone_of_access_key};
 pub(crate) use secret::random_text;
@@ -188,7 +192,7 @@ impl KeyService for Keys {
             .and_then(|key| delegation::chain(&table, key).last())
         {
             // All logins of a user share one limit, so signing in again does not reset it.
-            Some(first) if sessions::is_session(&first.record.info) => {
+            Some(first) if sessions::is_from_sign_in(&first.record.info) => {
                 let info = &first.record.info;
                 rates.admit(&people::account_id(&info.zone, &info.id), info.rate)
             }

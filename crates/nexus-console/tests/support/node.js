@@ -62,8 +62,8 @@ export class Node extends Client {
   }
 
   /** A later start uses the same port, which the sockets of other tests on 127.0.0.1 cannot take meanwhile. */
-  async start(env = {}) {
-    const listen = this.url ? new URL(this.url).host : "127.0.39.2:0";
+  async start(env = {}, host = "127.0.39.2") {
+    const listen = this.url ? new URL(this.url).host : `${host}:0`;
     this.process = spawn(
       "setpriv",
       ["--pdeathsig=KILL", `${programs}/nexus-node`, "--data", "data", "--listen", listen],

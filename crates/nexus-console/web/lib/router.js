@@ -42,6 +42,17 @@ export function takeFragment() {
   return fragment;
 }
 
+const LEFT_VIEW = "view before sign-in";
+
+/** Notes the present view, because the identity provider returns the browser to the first page. */
+export const rememberView = () => sessionStorage.setItem(LEFT_VIEW, location.pathname + location.search);
+
+export function restoreView() {
+  const address = sessionStorage.getItem(LEFT_VIEW);
+  sessionStorage.removeItem(LEFT_VIEW);
+  if (address?.startsWith(BASE) && !route.value.page) go(address, { replace: true });
+}
+
 addEventListener("popstate", () => route.set(parse(location)));
 // A sign-in link that is pasted over the console's address does not load the page by itself.
 addEventListener("hashchange", () => location.hash.startsWith("#login=") && location.reload());

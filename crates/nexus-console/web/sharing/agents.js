@@ -7,8 +7,9 @@ import { keyTable } from "../operations/keys.js";
 import { POLL, stateBadge } from "../operations/status.js";
 import { act } from "../ui/overlays.js";
 import { button, card, pageHead, time, who } from "../ui/parts.js";
+import { snippet } from "../ui/snippet.js";
 import { loadedTable } from "../ui/table.js";
-import { askToConnect } from "./connect.js";
+import { askToConnect, mcpUrl } from "./connect.js";
 
 export function AgentsPage() {
   const keys = usePages(
@@ -23,6 +24,7 @@ export function AgentsPage() {
       "Each agent has its own key, which you can revoke at any time.",
       button("Connect an agent", askToConnect, { icon: "Plus", style: "primary" }),
     ),
+    snippet("An assistant that can sign in needs only this MCP address", mcpUrl()),
     card("Keys of agents", keyTable(keys, "No agent is connected")),
     !!agents.data?.length &&
       card(

@@ -1,13 +1,17 @@
 // Gives an agent a key, and shows the configuration that uses it.
 
 import { post } from "../lib/api.js";
-import { canWrite, home, isAdmin } from "../lib/login.js";
+import { canWrite, home, identity, isAdmin } from "../lib/login.js";
 import { resolve } from "../lib/paths.js";
 import { EXPIRY, expiryTime } from "../ui/form.js";
 import { ask } from "../ui/overlays.js";
 import { time } from "../ui/parts.js";
 import { showSecret } from "../ui/snippet.js";
 import { notice } from "../ui/states.js";
+
+/** Returns the URL at which an assistant connects to the login's zone with OAuth. */
+export const mcpUrl = () =>
+  `${location.origin}${identity.value?.zone === "root" ? "" : `/zone:${identity.value?.zone}`}/mcp`;
 
 /** @type {(agent: string, key: Api["NewKey"]) => void} */
 function showConfiguration(agent, { key, secret }) {

@@ -4,7 +4,7 @@ import { allow, requestJson } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { useLoad } from "../lib/load.js";
 import { identity, resume, signIn } from "../lib/login.js";
-import { ZONE_PREFIX } from "../lib/router.js";
+import { rememberView, ZONE_PREFIX } from "../lib/router.js";
 import { form } from "../ui/form.js";
 import { button } from "../ui/parts.js";
 import { show } from "../ui/states.js";
@@ -29,7 +29,10 @@ export function SignIn() {
     const beside =
       password && button(wantsKey ? "Use a password" : "Use a key", () => setWantsKey(!wantsKey), { style: "quiet" });
     // A page that may hold typed text stays open, so the provider gets a new tab.
-    const provider = { href: `${ZONE_PREFIX}/auth/oidc?console=true`, target: identity.value && "_blank" };
+    const provider = {
+      href: `${ZONE_PREFIX}/auth/oidc?console=true`,
+      ...(identity.value ? { target: "_blank" } : { onClick: rememberView }),
+    };
     return [
       oidc && el("a.button", provider, "Continue with single sign-on"),
       password && !wantsKey

@@ -28,6 +28,40 @@ fn served() -> impl Iterator<Item = &'static Served> {
         .filter(move |served| served.json.is_some() && !is_for_people(&served.row))
 }
 
+/// Returns whether an OAuth grant may call an operation. What is not listed is refused, so that a token
+/// cannot be turned into other access, such as a key, a public link, a webhook or a role.
+fn is_for_oauth_grants(row: &Row) -> bool {
+    const GROUPS: [&str; 16] = [
+        "change",
+        "conflicts",
+        "contexts",
+        "feed",
+        "files",
+        "history",
+        "learning",
+        "locks",
+        "memories",
+        "metadata",
+        "quotas",
+        "read",
+        "search",
+        "skills",
+        "snapshots",
+        "workspaces",
+    ];
+    const NAMES: [&str; 8] = [
+        "get_workflow_run",
+        "list_mounts",
+        "list_workflow_runs",
+        "list_workflows",
+        "run_workflow",
+        "who",
+        "whoami",
+        "why",
+    ];
+    GROUPS.contains(&row.group) || NAMES.contains(&row.name)
+}
+
 static OFFERED: LazyLock<Vec<Offered>> = LazyLock::new(|| {
     let offered = served().map(|served| {
         let mut request = schema_of_request(served);
@@ -77,6 +111,16 @@ impl Operations for Catalog {
             );
             return futures::future::err(unknown.with("operation", name.escape_debug())).boxed();
         };
+        if !found.is_some_and(|served| is_for_oauth_grants(&served.row))
+            && let Some(people) = &self.0.services.people
+            && people.oauth().is_grant(&context.principal)
+        {
+            let refusal = Error::denied(
+                "an assistant that is connected with OAuth cannot manage access or automation; ask \
+                 the person to do this",
+            );
+            return futures::future::err(refusal.with("operation", name)).boxed();
+        }
         let request = Value::Object(request).to_string().into();
         let zone = self.0.client(context.clone());
         Box::pin(async move { Ok(codec.call(&zone, request).await?.bytes) })

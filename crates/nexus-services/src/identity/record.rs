@@ -7,11 +7,15 @@ use nexus_service_api::{
 };
 use prost::Message as _;
 
+use super::oauth_tokens::Grant;
+
 /// A key and the hash of its secret.
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) info: KeyInfo,
     pub(super) hash: blake3::Hash,
+    /// Present if the key is an OAuth grant.
+    pub(super) grant: Option<Box<Grant>>,
 }
 
 /// The names that mark a delegated key as a browser's login or as a sign-in link. No other delegated
@@ -52,6 +56,8 @@ struct Message {
     delegated_by: Option<String>,
     #[prost(string, repeated, tag = "14")]
     other_prefixes: Vec<String>,
+    #[prost(message, optional, tag = "20")]
+    grant: Option<Grant>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -113,6 +119,7 @@ impl Record {
         let info = &self.info;
         let message = Message {
             version: VERSION,
+            grant: self.grant.as_deref().cloned(),
             hash: Bytes::copy_from_slice(self.hash.as_bytes()),
             name: info.name.clone(),
             kind: info.kind.as_str().to_owned(),
@@ -172,7 +179,8 @@ impl Record {
             }),
         };
         let hash = blake3::Hash::from_slice(&message.hash).ok()?;
-        Some(Self { info, hash })
+        let grant = message.grant.map(Box::new);
+        Some(Self { info, hash, grant })
     }
 }
 

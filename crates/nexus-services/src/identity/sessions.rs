@@ -28,6 +28,18 @@ pub(super) fn is_session(key: &KeyInfo) -> bool {
     key.name == SESSION && key.expires.is_some() && key.prefix.is_none()
 }
 
+/// The name of the key from which an account's OAuth grants are delegated. Nobody has its secret.
+pub(super) const ACCOUNT_KEY: &str = "connected assistants";
+
+pub(super) fn is_account_key(key: &KeyInfo) -> bool {
+    key.name == ACCOUNT_KEY && key.expires.is_some() && key.prefix.is_none()
+}
+
+/// Returns whether a key was obtained with a password or through the identity provider.
+pub(super) fn is_from_sign_in(key: &KeyInfo) -> bool {
+    is_session(key) || is_account_key(key)
+}
+
 /// Derives the CSRF token for the login cookie with this secret. A web page sends the token with
 /// the cookie to prove that it can read the node's responses. Tokens compare in constant time.
 #[must_use]

@@ -278,6 +278,7 @@ impl KeyStore {
         let record = Record {
             info: info.clone(),
             hash: secret.hash(),
+            grant: None,
         };
         self.write(changing, record, Expect::Absent).await?;
         Ok(CreatedKey {
@@ -332,7 +333,7 @@ impl KeyStore {
     }
 
     /// Changes a key, unless that would leave the zone without a non-expiring admin key.
-    async fn change(
+    pub(super) async fn change(
         &self,
         changing: &ChangeLock<'_>,
         before: &Stored,
@@ -393,6 +394,17 @@ impl KeyStore {
     fn replace(&self, key_id: &str, stored: Option<Stored>) {
         let old = self.table.load_full();
         let mut table = Table::clone(&old);
+        if let (Some(before), Some(after)) = (old.get(key_id), &stored)
+            && after.record.grant.is_some()
+            && after.record.info == before.record.info
+        {
+            // Only the tokens of an OAuth grant have changed, so its requests continue.
+            let mut after = Stored::new(after.record.clone(), after.revision);
+            after.revocation = before.revocation.clone();
+            table.insert(key_id.to_owned(), Arc::new(after));
+            self.table.store(Arc::new(table));
+            return;
+        }
         // Also cancel the in-flight requests of keys that were delegated from this key.
         let is_delegated_from_it = |key: &&Arc<Stored>| {
             delegation::chain(&old, key)

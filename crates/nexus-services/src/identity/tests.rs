@@ -12,6 +12,7 @@ use world::{DAY, FakeSettings, World, admin, agent, context_of};
 mod ended;
 mod lifecycle;
 mod limits;
+mod oauth;
 mod world;
 
 fn system() -> Context {

@@ -9,7 +9,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, PrincipalKind, Revocation, Rights};
 
 use super::roster::{Account, is_of_user};
-use super::sessions::is_session;
+use super::sessions::is_from_sign_in;
 use super::{FIRST_ADMIN, People, rules};
 use crate::task::run_to_completion;
 
@@ -149,7 +149,7 @@ impl People {
             );
             let ended = store.revoke_all(&changing, 0, |_, key| {
                 let key = &key.record.info;
-                is_of_user(key, &name) && (is_deleted || signs_out && is_session(key))
+                is_of_user(key, &name) && (is_deleted || signs_out && is_from_sign_in(key))
             });
             ended.await?;
             let is_lowered = is_rebound || after.ceiling() < before.ceiling();

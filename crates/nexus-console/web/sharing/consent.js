@@ -1,0 +1,129 @@
+// The OAuth consent page, on which a person gives an assistant access to a folder.
+
+import { allow, get, hasLoginEnded, requestJson } from "../lib/api.js";
+import { el } from "../lib/dom.js";
+import { printable } from "../lib/format.js";
+import { useLoad } from "../lib/load.js";
+import { canWrite, home, identity, signOut } from "../lib/login.js";
+import { parentOf, resolve } from "../lib/paths.js";
+import { ZONE_PREFIX } from "../lib/router.js";
+import { useStore } from "../lib/store.js";
+import { SignIn } from "../shell/sign-in.js";
+import { EXPIRY, expiryTime, form } from "../ui/form.js";
+import { button } from "../ui/parts.js";
+import { notice, problem, show } from "../ui/states.js";
+import { h, useState } from "../vendor/core.js";
+import { mcpUrl } from "./connect.js";
+
+/**
+ * The node's description of the request. `return_to` tells the client that it was refused.
+ * @typedef {{client_name: string, zone: string, may_write: boolean, return_to: string}} Authorization
+ */
+
+const { never: _, ...LIFETIMES } = EXPIRY.options;
+
+/** @returns {Promise<Authorization | {error_description: string, return_to?: string}>} */
+async function loadRequest() {
+  const url = `${ZONE_PREFIX}/oauth/authorize${location.search}`;
+  const body = await (await fetch(url, { headers: { accept: "application/json" } })).json();
+  if (body.error?.message) throw new Error(body.error.message);
+  return body;
+}
+
+export function Consent() {
+  const [login, hasEnded] = [useStore(identity), useStore(hasLoginEnded)];
+  return show(useLoad(loadRequest, [], { once: true }), (request) => {
+    if ("error_description" in request)
+      return [
+        problem(request.error_description),
+        request.return_to && button(`Return to ${new URL(request.return_to).hostname}`, request.return_to),
+      ];
+    if (!login || hasEnded) return [el("p", "Sign in to choose what the assistant may use."), h(SignIn, {})];
+    const obstacle = obstacleFor(login, request);
+    return [
+      obstacle ? notice("warn", obstacle) : [introduction(request), h(Choice, { request })],
+      el(
+        "div.row",
+        el("span.grow.small.muted", `Signed in as ${login.id}`, login.zone !== "root" && ` in ${login.zone}`),
+        button("Sign out", signOut, { style: "quiet" }),
+      ),
+    ];
+  });
+}
+
+/** @type {(login: Api["Identity"], request: Authorization) => string | undefined} */
+function obstacleFor(login, { zone }) {
+  if (login.zone !== zone)
+    return `Your files are in the zone ${login.zone}. Give the assistant this address instead: ${mcpUrl()}`;
+  if (zone !== "root" && login.id.endsWith("@root"))
+    return `An administrator of the root zone cannot delegate here. Sign out, and sign in with an account or key of the zone ${zone}.`;
+}
+
+/**
+ * The client chooses its own name, so only the host that receives the code identifies it.
+ * @param {Authorization} request
+ */
+function introduction({ client_name, return_to }) {
+  const { protocol, hostname } = new URL(return_to);
+  return [
+    el(
+      "p",
+      el("strong", el("bdi", printable(client_name))),
+      " asks to use your files. Its changes are recorded and can be undone, and you can revoke its access under Agents.",
+    ),
+    notice("warn", [
+      protocol === "http:" ? "Access goes to a program on this computer, at " : "Access goes to ",
+      el("strong", hostname),
+      ". Nexus cannot verify its name. Continue only if you have just started this connection yourself.",
+    ]),
+  ];
+}
+
+/** @param {{request: Authorization}} props */
+function Choice({ request }) {
+  const [parent, setParent] = useState(home());
+  const listing = useLoad(() => get("list", { path: parent, limit: 1000 }), [parent]);
+  const folders = listing.data?.entries.filter((it) => it.kind === "directory").map((it) => it.path) ?? [];
+  /** @param {Event} event */
+  const onInput = ({ target }) => {
+    if (target instanceof HTMLInputElement && target.name === "folder")
+      setParent(resolve("/", parentOf(`/${target.value}`)));
+  };
+  const choice = form({
+    submit: "Allow",
+    beside: button("Deny", () => location.replace(request.return_to)),
+    fields: {
+      // The field starts empty, so that no single click gives access.
+      folder: {
+        label: "Folder",
+        placeholder: "Choose or type a folder",
+        suggestions: [parent, ...folders],
+        hint: `It sees nothing outside this folder. Use ${home()} for all your files.`,
+      },
+      rights: {
+        label: "Access",
+        options: {
+          "read-only": "Read only",
+          ...(request.may_write && canWrite() && { "read-write": "Read and write" }),
+        },
+      },
+      expiry: { ...EXPIRY, options: LIFETIMES },
+      agent: {
+        label: "Name in the history",
+        value:
+          request.client_name
+            .toLowerCase()
+            .match(/[a-z0-9]+/g)
+            ?.join("-") ?? "assistant",
+      },
+    },
+    async action({ folder, rights, expiry, agent }) {
+      const path = resolve("/", folder.trim());
+      const found = folder.trim() && (await get("list", { path, limit: 1 }).catch(allow("not_found", "wrong_type")));
+      if (!found) throw new Error("there is no such folder; choose one from the list");
+      const access = { agent: agent.trim(), path, rights, until: expiryTime(expiry) };
+      location.replace((await requestJson("POST", `${ZONE_PREFIX}/oauth/consent${location.search}`, access)).return_to);
+    },
+  });
+  return el("div", { onInput }, choice);
+}

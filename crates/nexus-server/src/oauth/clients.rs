@@ -1,0 +1,144 @@
+//! Dynamic client registration (RFC 7591), which stores nothing.
+//!
+//! A client id is the client's name and redirect URIs, as lines in Base64. It needs no signature,
+//! because anybody may register any client, and a changed id is simply another client.
+
+use axum::extract::{Extension, Request};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use http::StatusCode;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::GRANT_TYPES;
+use super::messages::{Failure, Reply};
+use crate::rest::whole_body;
+use crate::shared::Shared;
+
+const NAME_CHARS_MAX: usize = 100;
+/// The maximum length of a client's name and redirect URIs together.
+const CLIENT_BYTES_MAX: usize = 2_000;
+const INVALID_METADATA: &str = "invalid_client_metadata";
+
+#[derive(Deserialize)]
+pub(super) struct Client {
+    client_name: Option<String>,
+    redirect_uris: Vec<String>,
+}
+
+impl Client {
+    pub(super) fn from_id(id: &str) -> Result<Self, Failure> {
+        let decode = || {
+            let text = String::from_utf8(URL_SAFE_NO_PAD.decode(id).ok()?).ok()?;
+            let mut lines = text.lines().map(str::to_owned);
+            let client = Self {
+                client_name: lines.next(),
+                redirect_uris: lines.collect(),
+            };
+            (client.id().ok()? == id).then_some(client)
+        };
+        decode().ok_or_else(|| {
+            Failure::new(
+                "invalid_client",
+                "the client id is unknown, and client id metadata documents are not supported; \
+                 register the client at /oauth/register",
+            )
+        })
+    }
+
+    fn id(&self) -> Result<String, Failure> {
+        let (name, uris) = (self.name(), &self.redirect_uris);
+        if uris.is_empty() || uris.iter().any(|uri| comparable(uri).is_none()) {
+            return Err(Failure::new(
+                "invalid_redirect_uri",
+                "register a redirect URI that uses https, or http with localhost, 127.0.0.1 or \
+                 [::1], and has no user name or fragment",
+            ));
+        }
+        let text = format!("{name}\n{}", uris.join("\n"));
+        if name.contains(char::is_control)
+            || name.chars().count() > NAME_CHARS_MAX
+            || text.len() > CLIENT_BYTES_MAX
+        {
+            return Err(Failure::new(
+                INVALID_METADATA,
+                format!(
+                    "a client's name must be one line of at most {NAME_CHARS_MAX} characters, and at \
+                     most {CLIENT_BYTES_MAX} bytes together with its redirect URIs"
+                ),
+            ));
+        }
+        Ok(URL_SAFE_NO_PAD.encode(text))
+    }
+
+    pub(super) fn name(&self) -> &str {
+        let name = self
+            .client_name
+            .as_deref()
+            .filter(|name| !name.trim().is_empty());
+        name.unwrap_or("Assistant")
+    }
+
+    /// Returns the requested redirect URI if it is registered, or else the only one if none is requested.
+    pub(super) fn redirect_uri<'a>(&'a self, requested: Option<&'a str>) -> Option<&'a str> {
+        match (requested, &self.redirect_uris[..]) {
+            (None, [only]) => Some(only.as_str()),
+            (None, _) => None,
+            (Some(uri), all) => {
+                let wanted = Some(comparable(uri)?);
+                all.iter().any(|it| comparable(it) == wanted).then_some(uri)
+            }
+        }
+    }
+}
+
+/// Returns the parts of a redirect URI that must match exactly, or `None` if it is not allowed. A
+/// program on the person's computer listens on any free port (RFC 8252, section 7.3).
+fn comparable(uri: &str) -> Option<[&str; 3]> {
+    let (scheme, rest) = uri.split_once("://")?;
+    let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() && !port.starts_with('+') => host,
+        _ => authority,
+    };
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+    match (scheme, host) {
+        _ if target
+            .bytes()
+            .any(|byte| !byte.is_ascii_graphic() || byte == b'#') =>
+        {
+            None
+        }
+        ("http", "localhost" | "127.0.0.1" | "[::1]") => Some([scheme, host, target]),
+        ("https", _) if !host.is_empty() && host.bytes().all(is_plain) => {
+            Some([scheme, authority, target])
+        }
+        _ => None,
+    }
+}
+
+/// The response states what was registered, which the protocol allows to differ from the request.
+pub(super) async fn register(
+    Extension(shared): Extension<Shared>,
+    request: Request,
+) -> Result<(StatusCode, Reply), Failure> {
+    shared.services.people()?;
+    let body = whole_body(request, &shared).await?;
+    let mut client: Client = serde_json::from_slice(&body).map_err(|_| {
+        Failure::new(
+            INVALID_METADATA,
+            "send a JSON object with the list `redirect_uris` and the text `client_name`",
+        )
+    })?;
+    // A program that also lists a URI scheme of its own can still use its other URIs.
+    client.redirect_uris.retain(|uri| comparable(uri).is_some());
+    let registered = json!({
+        "client_id": client.id()?,
+        "client_name": client.name(),
+        "redirect_uris": client.redirect_uris,
+        "token_endpoint_auth_method": "none",
+        "grant_types": GRANT_TYPES,
+        "response_types": ["code"],
+    });
+    Ok((StatusCode::CREATED, Reply(registered)))
+}

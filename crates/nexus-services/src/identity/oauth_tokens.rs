@@ -1,0 +1,158 @@
+//! The code and tokens of an OAuth grant, and the hashes that the grant's key record keeps of them.
+//!
+//! Each has the form `sk-oauth-<key id>-<secret>`, and names its zone as an API key does. It is
+//! therefore routed like a key, but never parses as one. The secrets of a grant's refresh tokens all
+//! begin alike, so a replaced token is recognised without a list of all earlier ones.
+
+use nexus_kernel::Timestamp;
+
+use super::secret::with_zone;
+
+const MARK: &str = "sk-oauth-";
+const ACCESS_NANOS: i64 = 3_600 * 1_000_000_000;
+/// For this long, a replaced refresh token returns the current tokens. The official TypeScript client
+/// sends its refresh token once for each of its concurrent requests.
+const RETRY_NANOS: i64 = 10 * 1_000_000_000;
+/// The maximum number of valid access tokens of a grant.
+const EXCHANGES_MAX: usize = 8;
+
+/// Returns whether `text` looks like an OAuth code or token. It is not verified.
+#[must_use]
+pub fn is_oauth_token(text: &str) -> bool {
+    text.starts_with(MARK)
+}
+
+/// Returns the key id and the secret of a code or token.
+pub(super) fn split(text: &str) -> Option<(&str, &str)> {
+    text.strip_prefix(MARK)?.split('.').next()?.split_once('-')
+}
+
+pub(super) fn join(key_id: &str, secret: &str, zone: &str) -> String {
+    with_zone(format!("{MARK}{key_id}-{secret}"), zone)
+}
+
+pub(super) fn hash(text: &str) -> Vec<u8> {
+    blake3::hash(text.as_bytes()).as_bytes().to_vec()
+}
+
+/// Compares in constant time.
+pub(super) fn is_hash_of(hash: &[u8], text: &str) -> bool {
+    blake3::hash(text.as_bytes()) == *hash
+}
+
+/// The state of a grant. The fields of bytes are hashes.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Grant {
+    /// The URL path of the MCP endpoint, without the zone.
+    #[prost(string, tag = "1")]
+    pub audience: String,
+    /// The expiry that the key gets when the code is exchanged.
+    #[prost(sfixed64, tag = "2")]
+    pub until: i64,
+    #[prost(bytes = "vec", tag = "3")]
+    pub client_id: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub redirect_uri: Vec<u8>,
+    #[prost(bytes = "vec", tag = "5")]
+    pub challenge: Vec<u8>,
+    #[prost(bytes = "vec", tag = "6")]
+    pub code: Vec<u8>,
+    /// The common beginning of the refresh tokens.
+    #[prost(bytes = "vec", tag = "7")]
+    pub family: Vec<u8>,
+    #[prost(bytes = "vec", tag = "8")]
+    pub refresh: Vec<u8>,
+    /// The latest exchanges, oldest first. There are none until the code is used.
+    #[prost(message, repeated, tag = "9")]
+    pub exchanges: Vec<Exchange>,
+}
+
+/// An exchange of a secret for tokens, which are derived from that secret and a random salt.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Exchange {
+    #[prost(sfixed64, tag = "1")]
+    time: i64,
+    #[prost(string, tag = "2")]
+    salt: String,
+    #[prost(bytes = "vec", tag = "3")]
+    spent: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    access: Vec<u8>,
+}
+
+/// The secrets of an access token and a refresh token.
+pub(super) struct Secrets {
+    pub access: String,
+    pub refresh: String,
+    /// When the access token expires.
+    pub expires: Timestamp,
+}
+
+fn family(secret: &str) -> &str {
+    secret.split_once('-').map_or(secret, |(family, _)| family)
+}
+
+impl Exchange {
+    fn expires(&self) -> Timestamp {
+        Timestamp(self.time).plus_nanos(ACCESS_NANOS)
+    }
+
+    fn secrets(&self, spent: &str) -> Secrets {
+        let material = format!("{}{spent}", self.salt);
+        let derived = |purpose| hex::encode(blake3::derive_key(purpose, material.as_bytes()));
+        Secrets {
+            access: derived("nexus oauth access token"),
+            refresh: format!("{}-{}", family(spent), derived("nexus oauth refresh token")),
+            expires: self.expires(),
+        }
+    }
+}
+
+impl Grant {
+    pub(super) fn is_access_token(&self, secret: &str, now: Timestamp) -> bool {
+        self.exchanges
+            .iter()
+            .any(|it| now < it.expires() && is_hash_of(&it.access, secret))
+    }
+
+    /// Returns whether this is the current refresh token, or any earlier one.
+    pub(super) fn is_refresh_token(&self, secret: &str) -> bool {
+        is_hash_of(&self.family, family(secret))
+    }
+
+    /// Issues new tokens. `spent` is the current refresh token, or a random text for the first ones.
+    pub(super) fn rotate(&mut self, spent: &str, salt: String, now: Timestamp) -> Secrets {
+        let mut exchange = Exchange {
+            time: now.0,
+            salt,
+            spent: hash(spent),
+            access: Vec::new(),
+        };
+        let secrets = exchange.secrets(spent);
+        exchange.access = hash(&secrets.access);
+        (self.family, self.refresh) = (hash(family(spent)), hash(&secrets.refresh));
+        let expired = self
+            .exchanges
+            .iter()
+            .take_while(|it| it.expires() <= now)
+            .count();
+        self.exchanges.push(exchange);
+        let surplus = self.exchanges.len().saturating_sub(EXCHANGES_MAX);
+        self.exchanges.drain(..expired.max(surplus));
+        secrets
+    }
+
+    /// Returns the current tokens again, if this refresh token has only just been replaced.
+    pub(super) fn repeat(&self, spent: &str, now: Timestamp) -> Option<Secrets> {
+        let mut since = self
+            .exchanges
+            .iter()
+            .skip_while(|it| !is_hash_of(&it.spent, spent));
+        let first = since
+            .next()
+            .filter(|it| now < Timestamp(it.time).plus_nanos(RETRY_NANOS))?;
+        Some(since.fold(first.secrets(spent), |last, next| {
+            next.secrets(&last.refresh)
+        }))
+    }
+}
