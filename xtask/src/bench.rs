@@ -25,7 +25,7 @@ pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
         }
         _ => {}
     }
-    cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
+    cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/door-s3,nexus-node/driver-raft,nexus-node/driver-postgres")?;
     let group = arguments.first().filter(|first| !first.starts_with('-'));
     if group.is_none_or(|group| group.contains("knowledge")) {
         crate::setup::models()?;
@@ -67,5 +67,5 @@ fn build_unless_given(cargo: Cargo, programs: &[&str], options: &[String]) -> Re
     if programs.iter().copied().all(has) || has("--help") || has("-h") {
         return Ok(());
     }
-    cargo.run("build --release -p nexus-node -p nexus-cli --features nexus-node/driver-raft,nexus-node/driver-postgres")
+    cargo.run("build --release -p nexus-node -p nexus-cli --features nexus-node/door-s3,nexus-node/driver-raft,nexus-node/driver-postgres")
 }

@@ -40,6 +40,9 @@ const OIDC_PROVIDER: &str = "8.8.1";
 const PYTHON_VERIFIER: &str = "standardwebhooks==1.1.0";
 const NODE_VERIFIER: &str = "1.1.1";
 
+/// The S3 clients from conda-forge, which also builds the extension that DuckDB needs for S3.
+const S3_CLIENTS: &str = "rclone=1.73.3 duckdb-cli=1.5.1 duckdb-extension-httpfs=1.5.1";
+
 /// The filesystem test suites that the mount tests run.
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 
@@ -107,6 +110,8 @@ pub(crate) fn install() -> Result<()> {
     for (name, version) in TYPESCRIPT_GENERATOR {
         npm_package(&tools, name, version).context(generating)?;
     }
+    s3_clients(&tools)
+        .context("rclone or DuckDB is missing; the tests of the S3 gateway need them")?;
     crate::console::install().context("a tool that the tests of the console need is missing")?;
     if can_mount() {
         mount_tools(&tools).context("a tool that the mount tests need is missing")?;
@@ -301,23 +306,34 @@ fn pgvector(tools: &Path) -> Result<()> {
     {
         return Ok(());
     }
+    conda_environment(&folder, "postgresql pgvector=0.8")
+}
+
+fn s3_clients(tools: &Path) -> Result<()> {
+    let folder = tools.join("s3-clients");
+    if std::fs::read_to_string(folder.join("complete")).is_ok_and(|it| it == S3_CLIENTS) {
+        println!("{S3_CLIENTS}: already installed");
+        return Ok(());
+    }
+    conda_environment(&folder, S3_CLIENTS)
+}
+
+/// Installs packages from conda-forge into a new folder, and then lists them in its file `complete`.
+fn conda_environment(folder: &Path, packages: &str) -> Result<()> {
     println!(
-        "pgvector: installing from conda-forge into {}",
+        "{packages}: installing from conda-forge into {}",
         folder.display()
     );
     if folder.exists() {
-        std::fs::remove_dir_all(&folder).context("could not remove an interrupted installation")?;
+        std::fs::remove_dir_all(folder).context("could not remove an earlier installation")?;
     }
-    let create = "create --quiet --yes --override-channels --channel conda-forge postgresql pgvector=0.8 --prefix";
-    run(
-        "micromamba",
-        create.split(' ').map(Path::new).chain([&*folder]),
-    )
-    .context(
-        "neither apt-get nor micromamba could install it; put `micromamba` on the PATH and run \
-         `cargo xtask setup` again",
+    let create = format!(
+        "create --quiet --yes --override-channels --channel conda-forge {packages} --prefix"
+    );
+    run("micromamba", create.split(' ').map(Path::new).chain([folder])).context(
+        "micromamba could not install it; put `micromamba` on the PATH and run `cargo xtask setup` again",
     )?;
-    Ok(std::fs::write(complete, "")?)
+    Ok(std::fs::write(folder.join("complete"), packages)?)
 }
 
 fn is_root() -> Result<bool> {

@@ -25,11 +25,22 @@ pub(crate) trait Store {
 /// Stores `count` different values of 4 KiB, and returns the requests per second.
 pub(crate) fn rate(store: &dyn Store, clients: usize, count: usize) -> Result<f64> {
     let put = |i| store.put(&format!("{clients}-{i}"), &noise(clients << 32 | i, 4096));
-    let requests: Vec<_> = (0..count).map(put).collect();
+    rate_of(store, clients, count, &put)
+}
+
+/// Sends the first `count` numbered requests, and returns their rate. Further ones warm the
+/// connections up.
+pub(crate) fn rate_of(
+    store: &dyn Store,
+    clients: usize,
+    count: usize,
+    request: &dyn Fn(usize) -> Vec<u8>,
+) -> Result<f64> {
+    let requests: Vec<_> = (0..count).map(request).collect();
     let mut connections = Vec::new();
     for client in 0..clients {
         let mut send = store.connect()?;
-        send(&put(count + client))?;
+        send(&request(count + client))?;
         connections.push(send);
     }
     rustix::fs::sync();

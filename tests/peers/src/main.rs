@@ -18,6 +18,7 @@ mod mount;
 mod options;
 mod rows;
 mod servers;
+mod signer;
 mod site;
 mod volume;
 

@@ -37,7 +37,7 @@ pub(crate) struct Options {
     /// Keep JuiceFS's data in MinIO in the rows git and small too, instead of a local folder.
     #[arg(long)]
     pub(crate) juicefs_on_minio: bool,
-    /// The `nexus-node` program. The rows cluster need its feature driver-raft.
+    /// The `nexus-node` program. The rows cluster need its feature driver-raft, and the rows s3-* door-s3.
     #[arg(
         long,
         value_name = "PROGRAM",
@@ -72,6 +72,12 @@ pub(crate) enum Group {
     Put,
     /// The same on three nodes, against etcd.
     Cluster,
+    /// PUT and GET of 4 KiB through the S3 gateway, against MinIO.
+    S3Small,
+    /// PUT and GET of 1 GiB through the S3 gateway, against REST.
+    S3Large,
+    /// A page of an S3 listing among 1,000,000 keys, against 10,000.
+    S3List,
     /// Disk growth for appends and for SQLite updates, against the bytes changed.
     Disk,
     /// The time of a small change in a file of 1 GiB, against a file of 1 MiB.

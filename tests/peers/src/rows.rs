@@ -6,6 +6,7 @@ mod git;
 mod large;
 mod mounts;
 mod put;
+mod s3;
 mod small;
 
 use anyhow::Result;
@@ -22,6 +23,9 @@ pub(crate) fn measure(group: Group, site: &Site, report: &mut Report) -> Result<
         Group::Buffers => large::buffers,
         Group::Put => put::single,
         Group::Cluster => put::cluster,
+        Group::S3Small => s3::small,
+        Group::S3Large => s3::large,
+        Group::S3List => s3::list,
         Group::Disk => disk::measure,
         Group::Change => change::measure,
     };

@@ -65,7 +65,8 @@ function obstacleFor(login, { zone }) {
  */
 function introduction({ client_name, return_to }) {
   const { protocol, hostname } = new URL(return_to);
-  return [
+  return el(
+    "div.stack",
     el(
       "p",
       el("strong", el("bdi", printable(client_name))),
@@ -74,9 +75,9 @@ function introduction({ client_name, return_to }) {
     notice("warn", [
       protocol === "http:" ? "Access goes to a program on this computer, at " : "Access goes to ",
       el("strong", hostname),
-      ". Nexus cannot verify its name. Continue only if you have just started this connection yourself.",
+      ". Nexus cannot verify the name above. Continue only if you have just started this connection yourself.",
     ]),
-  ];
+  );
 }
 
 /** @param {{request: Authorization}} props */
@@ -98,7 +99,7 @@ function Choice({ request }) {
         label: "Folder",
         placeholder: "Choose or type a folder",
         suggestions: [parent, ...folders],
-        hint: `It sees nothing outside this folder. Use ${home()} for all your files.`,
+        hint: `The assistant sees nothing outside this folder. Use ${home()} for all your files.`,
       },
       rights: {
         label: "Access",

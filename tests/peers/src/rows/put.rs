@@ -11,7 +11,7 @@ use crate::servers::nexus::Nexus;
 use crate::site::Site;
 
 /// The numbers of clients, each with the number of requests that they send together.
-const LOADS: [(usize, usize); 2] = [(1, 500), (64, 3840)];
+pub(super) const LOADS: [(usize, usize); 2] = [(1, 500), (64, 3840)];
 
 /// The name of a system, and the function that starts it.
 type Subject = (&'static str, fn(&Site) -> Result<Box<dyn Store>>);

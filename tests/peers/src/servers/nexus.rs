@@ -12,6 +12,7 @@ use super::new_address;
 use crate::http::{self, Connection};
 use crate::load::{Client, Store};
 use crate::process::{Process, output};
+use crate::signer::Signer;
 use crate::site::Site;
 
 pub(crate) struct Nexus {
@@ -87,7 +88,36 @@ impl Nexus {
         self.request("POST", name, bytes)
     }
 
-    fn request(&self, method: &str, name: &str, body: &[u8]) -> Vec<u8> {
+    /// Creates an S3 credential.
+    pub(crate) fn signer(&self, site: &Site) -> Result<Signer> {
+        let made = self.post("s3/credentials", "{}")?;
+        let field = |name: &str| made[name].as_str().context("the credential is incomplete");
+        Signer::new(
+            site,
+            self.address,
+            field("access_key_id")?,
+            field("secret_access_key")?,
+        )
+    }
+
+    /// Calls an operation with a JSON body.
+    pub(crate) fn post(&self, route: &str, body: &str) -> Result<Value> {
+        let headers = [
+            format!("Authorization: Bearer {}", self.key),
+            "Content-Type: application/json".to_owned(),
+        ];
+        let request = http::request(
+            self.address,
+            &format!("POST /api/v2/{route}"),
+            &headers,
+            body.as_bytes(),
+        );
+        Ok(serde_json::from_slice(
+            &Connection::open(self.address)?.send(&request)?,
+        )?)
+    }
+
+    pub(crate) fn request(&self, method: &str, name: &str, body: &[u8]) -> Vec<u8> {
         let line = format!("{method} /api/v2/files/{name}");
         let authorization = format!("Authorization: Bearer {}", self.key);
         http::request(self.address, &line, &[authorization], body)
