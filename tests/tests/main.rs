@@ -46,6 +46,7 @@ mod reference;
 mod refusals;
 mod released;
 mod runs;
+mod s3;
 mod settings_paths;
 mod sharing;
 mod sites;

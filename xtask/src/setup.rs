@@ -40,8 +40,8 @@ const OIDC_PROVIDER: &str = "8.8.1";
 const PYTHON_VERIFIER: &str = "standardwebhooks==1.1.0";
 const NODE_VERIFIER: &str = "1.1.1";
 
-/// The S3 clients from conda-forge, which also builds the extension that DuckDB needs for S3.
-const S3_CLIENTS: &str = "rclone=1.73.3 duckdb-cli=1.5.1 duckdb-extension-httpfs=1.5.1";
+/// An S3 client from conda-forge. Debian's version predates its present AWS SDK.
+const RCLONE: &str = "rclone=1.73.3";
 
 /// The filesystem test suites that the mount tests run.
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
@@ -110,8 +110,7 @@ pub(crate) fn install() -> Result<()> {
     for (name, version) in TYPESCRIPT_GENERATOR {
         npm_package(&tools, name, version).context(generating)?;
     }
-    s3_clients(&tools)
-        .context("rclone or DuckDB is missing; the tests of the S3 gateway need them")?;
+    rclone(&tools).context("rclone is missing; the tests of the S3 gateway need it")?;
     crate::console::install().context("a tool that the tests of the console need is missing")?;
     if can_mount() {
         mount_tools(&tools).context("a tool that the mount tests need is missing")?;
@@ -309,13 +308,13 @@ fn pgvector(tools: &Path) -> Result<()> {
     conda_environment(&folder, "postgresql pgvector=0.8")
 }
 
-fn s3_clients(tools: &Path) -> Result<()> {
-    let folder = tools.join("s3-clients");
-    if std::fs::read_to_string(folder.join("complete")).is_ok_and(|it| it == S3_CLIENTS) {
-        println!("{S3_CLIENTS}: already installed");
+fn rclone(tools: &Path) -> Result<()> {
+    let folder = tools.join("rclone");
+    if std::fs::read_to_string(folder.join("complete")).is_ok_and(|it| it == RCLONE) {
+        println!("{RCLONE}: already installed");
         return Ok(());
     }
-    conda_environment(&folder, S3_CLIENTS)
+    conda_environment(&folder, RCLONE)
 }
 
 /// Installs packages from conda-forge into a new folder, and then lists them in its file `complete`.

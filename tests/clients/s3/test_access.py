@@ -82,7 +82,12 @@ def test_a_session_is_undone_as_a_whole(node, s3, bucket):
 
 def test_a_credential_selects_its_zone(node, s3):
     node.nexus("zones", "create", "team")
-    assert node.send("POST", "/zone:team/api/v2/s3/credentials", {"Authorization": f"Bearer {node.key}"}, json={}).status_code == 403
+    assert (
+        node.send(
+            "POST", "/zone:team/api/v2/s3/credentials", {"Authorization": f"Bearer {node.key}"}, json={}
+        ).status_code
+        == 403
+    )
     team = node.s3(node.credential(key=new_key(node, "tess", "--zone", "team")))
     team.create_bucket(Bucket="of-team")
     form = team.generate_presigned_post("of-team", "a")

@@ -2,12 +2,14 @@
 
 import io
 import random
+from importlib.resources import files
 
+import duckdb
 import pytest
 from harness import MIB, REPOSITORY, keys, read, run
 
 AWS = REPOSITORY / ".tools/clients/bin/aws"
-TOOLS = REPOSITORY / ".tools/s3-clients"
+RCLONE = REPOSITORY / ".tools/rclone/bin/rclone"
 # Clients upload the large file in parts.
 FILES = {"a b+c.txt": b"one", "empty": b"", "large": random.Random(1).randbytes(9 * MIB), "sub/é%.txt": b"two"}
 
@@ -69,7 +71,7 @@ def test_rclone_synchronises_and_checks_a_tree(server, folder):
     options += [f"--ca-cert={server.certificate}"] if server.certificate else []
     steps = ["sync in nexus:rclone/a", "check in nexus:rclone/a", "move nexus:rclone/a nexus:rclone/b"]
     for step in [*steps, "copy nexus:rclone/b out", "purge nexus:rclone"]:
-        run(TOOLS / "bin/rclone", *options, *step.split())
+        run(RCLONE, *options, *step.split())
     run("diff", "-r", "in", "out")
     assert "rclone" not in server.nexus("ls", "/")
 
@@ -77,13 +79,13 @@ def test_rclone_synchronises_and_checks_a_tree(server, folder):
 def test_duckdb_writes_and_queries_partitioned_parquet(server):
     server.nexus("mkdir", "/duck")
     script = f"""
-        SET autoinstall_known_extensions = false;
-        LOAD httpfs;
+        LOAD '{files("duckdb_extension_httpfs")}/extensions/v{duckdb.__version__}/httpfs.duckdb_extension';
         SET ca_cert_file = '{server.certificate or ""}';
         {server.nexus("s3", "credentials", "--format", "duckdb")}
         COPY (SELECT range AS n, range % 2 AS odd FROM range(10000))
             TO 's3://duck/numbers' (FORMAT parquet, PARTITION_BY odd);
         SELECT count(*), sum(n) FROM 's3://duck/numbers/*/*.parquet' WHERE odd = 1;
     """
-    assert run(TOOLS / "bin/duckdb", "-csv", "-c", script).endswith("5000,25000000")
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
+        assert database.execute(script).fetchall() == [(5000, 25_000_000)]
     assert keys(server.s3(), "duck") == [f"numbers/odd={odd}/data_0.parquet" for odd in (0, 1)]

@@ -1,0 +1,33 @@
+//! Runs the tests of the S3 gateway in `tests/clients/s3`, which use published clients on real nodes.
+
+use nexus_tests::{binary, client_tool, run};
+
+fn pytest(files: &[&str]) {
+    let (folder, node) = (tempfile::tempdir().unwrap(), binary("nexus-node"));
+    run(client_tool("pytest")
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/s3"))
+        .env("PROGRAMS", node.parent().unwrap())
+        .args([
+            "-q",
+            "--disable-plugin-autoload",
+            "-pno:cacheprovider",
+            "--basetemp",
+        ])
+        .arg(folder.path())
+        .args(files));
+}
+
+#[test]
+fn aws_boto3_rclone_and_duckdb_work_with_and_without_tls() {
+    pytest(&["test_clients.py"]);
+}
+
+#[test]
+fn signatures_bodies_and_credentials_keep_their_limits() {
+    pytest(&["test_signatures.py", "test_access.py"]);
+}
+
+#[test]
+fn uploads_survive_crashes_and_failovers() {
+    pytest(&["test_failures.py"]);
+}
