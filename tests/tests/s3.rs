@@ -31,3 +31,8 @@ fn signatures_bodies_and_credentials_keep_their_limits() {
 fn uploads_survive_crashes_and_failovers() {
     pytest(&["test_failures.py"]);
 }
+
+#[test]
+fn operations_follow_the_protocol_and_keep_their_limits() {
+    pytest(&["test_objects.py", "test_listings.py", "test_multipart.py"]);
+}

@@ -1,0 +1,122 @@
+"""Listings and versions agree with a model of S3, wherever the bucket lies."""
+
+import random
+
+from harness import Node, keys, read, refused
+
+
+def enable(s3, bucket):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+
+
+def pages(s3, operation, size, **query):
+    return s3.get_paginator(operation).paginate(**query, PaginationConfig={"PageSize": size})
+
+
+def versions(s3, bucket):
+    listed = pages(s3, "list_object_versions", 5, Bucket=bucket)
+    return [it for page in listed for it in page.get("Versions", []) + page.get("DeleteMarkers", [])]
+
+
+def test_listings_are_in_the_order_of_keys(s3, bucket):
+    rng, names = random.Random(1), ["a", "a-", "a-b", "a.b", "a.b.c", "a b", "a0", "ab", "b", "é", "a!"]
+    stored = {"/".join(rng.choices(names, k=rng.randint(1, 3))) + rng.choice(["", "", "!", "/"]) for _ in range(110)}
+    stored = sorted(key for key in stored if not any(other.startswith(key + "/") for other in stored))
+    for key in stored:
+        s3.put_object(Bucket=bucket, Key=key)
+    enable(s3, bucket)
+    kinds = [("list_objects", "Marker"), ("list_objects_v2", "StartAfter"), ("list_object_versions", "KeyMarker")]
+    for operation, marker in kinds * 30:
+        prefix, after = (rng.choice(stored)[: rng.choice([0, 0, 1, 2, 3, 5])] for _ in range(2))
+        delimiter, expected, listed = rng.choice(["", "/", "/", ".", "-", "/a"]), set(), []
+        for key in stored:
+            end = key.find(delimiter, len(prefix)) if delimiter else -1
+            expected.add(key if end < 0 else key[: end + len(delimiter)])
+        query = {"Bucket": bucket, "Prefix": prefix, "Delimiter": delimiter, marker: after}
+        for page in pages(s3, operation, rng.choice([3, 7, 1000]), **query):
+            found = [it["Key"] for it in page.get("Contents", page.get("Versions", []))]
+            assert found == sorted(found)
+            listed += sorted(found + [it["Prefix"] for it in page.get("CommonPrefixes", [])])
+        assert listed == sorted(it for it in expected if it.startswith(prefix) and it > after), query
+
+
+def test_versions_are_a_stack_and_history_keeps_them_all(node, s3, bucket):
+    rng, stacks, written = random.Random(2), {"a": [], "d/a": []}, []
+    enable(s3, bucket)
+    for step in range(120):
+        key, action = rng.choice(list(stacks)), rng.choice(["s3", "rest", "tag", "delete", "newest", "any"])
+        name, stack, body = {"Bucket": bucket, "Key": key}, stacks[key], b"%d" % step * rng.choice([1, 9000])
+        if action == "s3":
+            stack.append((s3.put_object(**name, Body=body)["VersionId"], body))
+            written.append((key, *stack[-1]))
+        elif action == "rest":
+            changed = node.rest("PUT", f"files/{bucket}/{key}?parents=true", data=body).json()
+            stack.append((str(changed["revision"]), body))
+        elif action in ("newest", "any") and stack:
+            s3.delete_object(**name, VersionId=stack.pop(-1 if action == "newest" else rng.randrange(len(stack)))[0])
+        elif action == "tag" and stack and stack[-1][1]:
+            s3.put_object_tagging(**name, Tagging={"TagSet": [{"Key": "step", "Value": str(step)}]})
+        elif stack and stack[-1][1]:
+            stack.append((s3.delete_object(**name)["VersionId"], None))
+        listed = [(it["VersionId"], it["IsLatest"], "Size" in it) for it in versions(s3, bucket) if it["Key"] == key]
+        assert sorted(listed) == sorted((it[0], it == stack[-1], bool(it[1])) for it in stack), step
+        file = node.rest("GET", f"files/{bucket}/{key}")
+        assert (file.content if file.ok else None) == (stack[-1][1] if stack else None), step
+        for version, content in rng.sample(stack, min(1, len(stack))):
+            assert not content or s3.get_object(**name, VersionId=version)["Body"].read() == content
+    with refused("BucketNotEmpty"):
+        s3.delete_bucket(Bucket=bucket)
+    everything = [{"Key": it["Key"], "VersionId": it["VersionId"]} for it in versions(s3, bucket)]
+    s3.delete_objects(Bucket=bucket, Delete={"Objects": everything})
+    s3.delete_bucket(Bucket=bucket)
+    for key, version, body in written:
+        assert node.rest("GET", f"files/{bucket}/{key}?at={version}").content == body
+
+
+def test_erasure_reaches_versions(node, s3, bucket):
+    enable(s3, bucket)
+    name = {"Bucket": bucket, "Key": "a"}
+    etags = [s3.put_object(**name, Body=body, Metadata={"m": body})["ETag"] for body in ["one", "two"]]
+    node.nexus("erase", f"/{bucket}/a", "--yes")
+    assert not [it for it in versions(s3, bucket) if it.get("Size") or it.get("ETag") in etags]
+
+
+def test_a_bucket_can_be_a_fork_a_mount_or_an_attached_store(tmp_path):
+    folder = tmp_path / "folder"
+    (folder / "d").mkdir(parents=True)
+    (folder / "d/old").write_text("old")
+    with Node(tmp_path / "node", "--set", f"mountable=file://{folder}") as node:
+        s3 = node.s3()
+        s3.create_bucket(Bucket="origin")
+        etag = s3.put_object(Bucket="origin", Key="d/old", Body=b"old")["ETag"]
+        node.nexus("fork", "/origin", "/forked")
+        assert s3.list_objects(Bucket="forked")["Contents"][0]["ETag"] == etag
+        node.nexus("stores", "attach", f"file://{folder}", "/attached")
+        node.nexus("zones", "create", "other")
+        node.nexus("zones", "mount", "other", "/mounted")
+        s3.copy_object(Bucket="mounted", Key="d/old", CopySource="attached/d/old")
+        for bucket in ["forked", "attached", "mounted"]:
+            s3.copy_object(Bucket=bucket, Key="d-e/f/copy", CopySource="origin/d/old")
+            assert s3.head_object(Bucket=bucket, Key="d-e/f/copy")["ETag"] == etag
+            assert keys(s3, bucket) == ["d-e/f/copy", "d/old"]
+            s3.delete_object(Bucket=bucket, Key="d-e/f/copy")
+            assert node.nexus("ls", f"/{bucket}").strip("/") == "d"
+            enable(s3, bucket)
+            name = {"Bucket": bucket, "Key": "d/old"}
+            old = s3.head_object(**name)["VersionId"]
+            upload = name | {"UploadId": s3.create_multipart_upload(**name)["UploadId"]}
+            part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"new")["ETag"]}
+            s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+            s3.delete_object(**name, VersionId=s3.delete_object(**name)["VersionId"])
+            assert (read(s3, bucket, "d/old"), s3.get_object(**name, VersionId=old)["Body"].read()) == (b"new", b"old")
+        assert ((folder / "d/old").read_text(), read(s3, "origin", "d/old")) == ("new", b"old")
+        node.nexus("zones", "mount", "other", "/origin/inner")
+        assert len(s3.list_objects(Bucket="origin", Delimiter="/")["CommonPrefixes"]) == 2
+        for attempt in [
+            lambda: keys(s3, "origin"),
+            lambda: read(s3, "origin", "inner/d/old"),
+            lambda: s3.put_object(Bucket="origin", Key="inner/a"),
+            lambda: s3.delete_bucket(Bucket="mounted"),
+        ]:
+            with refused("NotImplemented"):
+                attempt()
