@@ -186,7 +186,8 @@ pub(crate) fn shell_blocks(markdown: &str) -> Vec<String> {
             .collect();
         match language {
             "bash" => blocks.push(block),
-            "mermaid" => {}
+            // The tests of the Python package run the README's Python example.
+            "mermaid" | "python" => {}
             _ => panic!("no test runs this `{language}` block; label it `bash`:\n{block}"),
         }
     }

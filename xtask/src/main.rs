@@ -81,7 +81,7 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Build the release files in target/dist: an archive, a Debian package and a container file.
+    /// Build the release files in target/dist: an archive, a Debian package, Python wheels and a container file.
     Dist {
         /// Pack the programs in this folder, instead of building them with every driver.
         #[arg(long, value_name = "FOLDER")]

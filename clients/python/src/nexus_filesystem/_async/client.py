@@ -140,14 +140,23 @@ class AsyncNexus(Operations, AsyncCaller):
         length: int | None = None,
         if_match: str | None = None,
     ) -> Content:
-        """Reads a file, or up to `length` bytes from an `offset` within it, into memory."""
+        """Reads a file, or up to `length` bytes from `offset`, into memory."""
         if offset < 0 or (length is not None and length < 1):
             raise errors.InvalidArgumentError("`offset` must not be negative, and `length` must be positive")
         wanted = f"bytes={offset}-{offset + length - 1 if length else ''}" if offset or length else None
         request = Request(
             "GET", file_route(path), {"at": at, "version": version}, {"range": wanted, "if-match": if_match}
         )
-        response = await self._send(request)
+        try:
+            response = await self._send(request)
+        except errors.InvalidArgumentError as error:
+            if "size" not in error.context:
+                raise
+            # HTTP refuses a range that starts at the end, where a local file returns no bytes.
+            stat = await self.stat(path, at=at)
+            if stat.size > offset or stat.etag is None:
+                return await self.read(path, at=at, offset=offset, length=length, if_match=if_match)
+            return Content(data=b"", etag=stat.etag, version=stat.version, revision=stat.revision)
         return Content(
             data=response.content if response.status == 206 else response.content[offset:][:length],
             etag=response.headers["etag"].strip('"'),
@@ -179,7 +188,12 @@ class AsyncNexus(Operations, AsyncCaller):
             durability: "relaxed" returns before the change is on disk.
         """
         query = {"based_on": based_on, "parents": parents, "mode": mode, "durability": durability}
-        return await self._call(_change("PUT", path, query, if_match, exclusive), Written, AsyncBody(data))
+        try:
+            return await self._call(_change("PUT", path, query, if_match, exclusive), Written, AsyncBody(data))
+        except errors.IsDirectoryError as error:
+            if exclusive and not error.outcome_unknown:
+                raise errors.AlreadyExistsError("a directory with this name already exists", error.context) from None
+            raise
 
     async def append(
         self,

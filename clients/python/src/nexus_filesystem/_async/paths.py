@@ -80,7 +80,8 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
         if await self.is_dir():
             async with aclosing(self.client.glob(pattern, path=str(self), at=self._at)) as entries:
                 async for entry in entries:
-                    yield self / entry.path
+                    if entry.kind == "directory" or not pattern.endswith("/"):
+                        yield self / entry.path
 
     def rglob(self, pattern: str) -> AsyncGenerator[Self]:
         return self.glob(f"**/{pattern}")
@@ -103,7 +104,7 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
     async def touch(self, mode: int = 0o644, exist_ok: bool = True) -> None:
         try:
             await self.client.write(self, b"", exclusive=True, mode=f"{mode:04o}")
-        except (AlreadyExistsError, IsDirectoryError):
+        except AlreadyExistsError:
             if not exist_ok:
                 raise
             await self.client.set_attributes(self, modified=datetime.now(UTC))

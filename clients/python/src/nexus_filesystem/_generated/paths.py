@@ -81,7 +81,8 @@ class NexusPath(PureNexusPath, Openable):
         if self.is_dir():
             with closing(self.client.glob(pattern, path=str(self), at=self._at)) as entries:
                 for entry in entries:
-                    yield self / entry.path
+                    if entry.kind == "directory" or not pattern.endswith("/"):
+                        yield self / entry.path
 
     def rglob(self, pattern: str) -> Generator[Self]:
         return self.glob(f"**/{pattern}")
@@ -104,7 +105,7 @@ class NexusPath(PureNexusPath, Openable):
     def touch(self, mode: int = 0o644, exist_ok: bool = True) -> None:
         try:
             self.client.write(self, b"", exclusive=True, mode=f"{mode:04o}")
-        except (AlreadyExistsError, IsDirectoryError):
+        except AlreadyExistsError:
             if not exist_ok:
                 raise
             self.client.set_attributes(self, modified=datetime.now(UTC))
