@@ -34,6 +34,7 @@ mod logger;
 mod members;
 mod moving;
 mod non_root;
+mod outbox;
 mod placed;
 mod placing;
 mod reads;
@@ -130,7 +131,7 @@ pub(crate) struct Group {
     /// made progress.
     moved: [u64; 2],
     leading: Option<Leading>,
-    /// The time at which the loop must run again, to propose the commands that are being batched.
+    /// The time at which the loop must run again, to propose or send what is being batched.
     pub(crate) gathers_until: Option<tokio::time::Instant>,
     reads: reads::Reads,
     catching_up: Option<CatchingUp>,
@@ -144,6 +145,7 @@ pub(crate) struct Group {
     rest: non_root::IdleState,
     election: placed::Election,
     early: early::Early,
+    outbox: outbox::Outbox,
     incarnations: Option<incarnations::Incarnations>,
     revisions: VecDeque<lag::Sample>,
     /// Makes the Raft loop stand still for this long, as in a paused process.
@@ -190,6 +192,7 @@ impl Group {
             raw: raw.map_err(|why| unreadable("the log").because(why))?,
             early: early::Early::new(Arc::clone(&out.uncommitted)),
             revisions: VecDeque::new(),
+            outbox: outbox::Outbox::default(),
             incarnations,
             out,
             tuning,

@@ -62,6 +62,13 @@ impl Early {
         self.term.as_ref().is_some_and(|it| it.is_in_period)
     }
 
+    /// Returns whether a caller may be waiting for an entry that cannot be applied early.
+    pub(super) fn awaits_quorum(&self) -> bool {
+        self.term
+            .as_ref()
+            .is_none_or(|it| !it.is_in_period || it.unapplied.iter().any(|it| it.early.is_none()))
+    }
+
     pub(super) fn note_proposed(&mut self, index: u64, is_transaction: bool, early: Option<Bytes>) {
         if let Some(term) = self.term.as_mut().filter(|it| it.is_in_period) {
             if early.is_some() {

@@ -113,6 +113,10 @@ pub(super) struct Reads {
 }
 
 impl Reads {
+    pub(super) fn awaits_commit(&self) -> bool {
+        !self.uncommitted.is_empty()
+    }
+
     pub(super) fn is_asking(&self) -> bool {
         self.round.is_some()
     }

@@ -44,6 +44,7 @@ impl Group {
         }
         self.apply_early();
         self.answer_committed();
+        self.send_collected();
         Ok(())
     }
 
@@ -132,9 +133,19 @@ impl Group {
                 MessageType::MsgAppend => self.repeats(&message),
                 _ => false,
             };
-            if let Some(member) = self.member(message.to).filter(|_| !is_kept_back) {
-                self.out.network.send(member, self.envelope(message));
+            match message.get_msg_type() {
+                _ if is_kept_back => {}
+                MessageType::MsgAppend if self.early.is_in_period() || !self.outbox.is_empty() => {
+                    self.outbox.add(message)
+                }
+                _ => self.send_now(message),
             }
+        }
+    }
+
+    pub(super) fn send_now(&self, message: Message) {
+        if let Some(member) = self.member(message.to) {
+            self.out.network.send(member, self.envelope(message));
         }
     }
 
