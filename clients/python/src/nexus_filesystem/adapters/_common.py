@@ -1,0 +1,82 @@
+"""What the adapters share: a blocking client, a bounded memory, and paths."""
+
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import suppress
+from typing import Generic, TypeVar
+
+from .. import AsyncNexus, Nexus, Point
+from .._generated.transport import Transport
+from ..errors import InvalidArgumentError, NotDirectoryError, NotFoundError, PermissionDeniedError
+from ..models import Stat
+
+T = TypeVar("T")
+
+_REMEMBERED_FILES = 10_000
+
+
+class Recent(Generic[T]):
+    """Keeps a value for each recently used path, apart for each result of `conversation`."""
+
+    def __init__(self, conversation: Callable[[], Hashable] = lambda: None) -> None:
+        self._conversation = conversation
+        self._values: OrderedDict[tuple[Hashable, str], T] = OrderedDict()
+        self._lock = threading.Lock()
+
+    def get(self, path: str) -> T | None:
+        return self._values.get((self._conversation(), path))
+
+    def put(self, path: str, value: T) -> None:
+        key = (self._conversation(), path)
+        with self._lock:
+            self._values[key] = value
+            self._values.move_to_end(key)
+            if len(self._values) > _REMEMBERED_FILES:
+                self._values.popitem(last=False)
+
+    def take(self, top: str) -> dict[str, T]:
+        """Removes and returns the values at and below a path."""
+        own = self._conversation()
+        with self._lock:
+            paths = [path for owner, path in self._values if owner == own and f"{path}/".startswith(f"{top}/")]
+            return {path: self._values.pop((own, path)) for path in paths}
+
+
+def blocking(client: Nexus | AsyncNexus) -> Nexus:
+    """Returns a client for worker threads, in which the adapters run their asynchronous methods."""
+    return _Blocking(client) if isinstance(client, AsyncNexus) else client
+
+
+def below(root: str, path: str) -> str:
+    """Returns the node's path for a path that a model gave, which starts at `root`."""
+    names = [name for name in path.split("/") if name not in ("", ".")]
+    if ".." in names:
+        raise InvalidArgumentError("a path must not contain `..`; give the full path")
+    return "/".join([root.rstrip("/"), *names]) or "/"
+
+
+def entries(
+    client: Nexus, path: str, at: Point | None = None, *, recursive: bool = False
+) -> Iterator[tuple[str, Stat]]:
+    """Lists a directory. A link to a file appears as that file; other links stay links, so no walk has a cycle."""
+    for entry in client.scandir(path, at=at, recursive=recursive, details=True):
+        stat = entry.stat or client.stat(entry.path, at=at, no_follow=True)
+        if stat.kind == "symlink":
+            with suppress(NotFoundError, NotDirectoryError, PermissionDeniedError, InvalidArgumentError):
+                target = client.stat(entry.path, at=at)
+                stat = target if target.kind == "file" else stat
+        yield entry.path, stat
+
+
+class _Blocking(Nexus):
+    """Has the options of an asynchronous client, and follows its `session` blocks."""
+
+    def __init__(self, source: AsyncNexus) -> None:
+        vars(self).update(vars(source))
+        self._transport = Transport(source._transport.config)
+        self._source = source
+
+    @property
+    def session_name(self) -> str | None:
+        return self._source.session_name

@@ -1,0 +1,146 @@
+"""The open files and transactions of the fsspec filesystem."""
+
+from __future__ import annotations
+
+import io
+import posixpath
+import tempfile
+import uuid
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from fsspec.spec import AbstractBufferedFile
+from fsspec.transaction import Transaction
+
+from .. import Nexus, Point
+from .._request import log
+from ..errors import ConflictError, InvalidArgumentError, NexusError, NotFoundError
+from ..models import RenameStepParam, WriteStepParam
+
+if TYPE_CHECKING:
+    from _typeshed import ReadableBuffer
+
+# The content that a transaction sends inside its batch. Further files are uploaded first.
+_INLINE_BYTES = 8 << 20
+_SPOOL_BYTES = 1 << 20
+_REPLACED = (ConflictError, NotFoundError, IsADirectoryError, NotADirectoryError, InvalidArgumentError)
+
+
+class Opened(NamedTuple):
+    """The version of a file that was opened, and the points in history at which to look for it."""
+
+    path: str
+    details: dict[str, Any]
+    points: list[Point | None]
+
+
+class VersionFile(AbstractBufferedFile):
+    """Reads ranges of one version, even after the file was replaced or removed, and after pickling."""
+
+    def __init__(self, fs: Any, path: str, opened: Opened, **options: Any) -> None:
+        self._opened, self.details = opened, opened.details
+        self._first_point = 0
+        super().__init__(fs, path, "rb", opened=opened, **options)
+
+    def _fetch_range(self, start: int, end: int) -> bytes:
+        client: Nexus = self.fs.client
+        path, details, points = self._opened
+        length, cause = min(end, details["size"]) - start, None
+        if length <= 0:
+            return b""
+        for index in range(self._first_point, len(points)):
+            try:
+                content = client.read(path, at=points[index], offset=start, length=length, if_match=details["etag"])
+            except _REPLACED as error:
+                cause = error
+            else:
+                self._first_point = index
+                return content.data
+        message = "the file has changed, and the version that was opened is no longer stored; open it again"
+        raise ConflictError(message, {"path": path}) from cause
+
+
+class DeferredFile(io.BufferedIOBase):
+    """A file of a transaction. Its content stays on this machine until the commit."""
+
+    mode = "wb"
+
+    def __init__(self, client: Nexus, path: str, exclusive: bool) -> None:
+        self._client, self.path, self.exclusive = client, path, exclusive
+        self.content = tempfile.SpooledTemporaryFile(_SPOOL_BYTES)  # noqa: SIM115
+
+    def writable(self) -> bool:
+        return True
+
+    def tell(self) -> int:
+        return self.content.tell()
+
+    def write(self, data: ReadableBuffer) -> int:
+        if self.closed:
+            raise ValueError("write to closed file")
+        return self.content.write(data)
+
+    def commit(self) -> None:
+        _commit(self._client, [self])
+        self.discard()
+
+    def discard(self) -> None:
+        self.close()
+        self.content.close()
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        if error_type:
+            self.discard()
+        self.close()
+
+
+class AtomicTransaction(Transaction):
+    """Writes all files in one commit. The base class commits them one after another."""
+
+    def start(self) -> None:
+        # The base class would drop the files of the outer transaction.
+        if self.fs._intrans:
+            raise InvalidArgumentError("a transaction is already open, and transactions cannot be nested")
+        super().start()
+
+    def complete(self, commit: bool = True) -> None:
+        try:
+            if commit:
+                _commit(self.fs.client, self.files)
+        finally:
+            super().complete(commit=False)
+
+
+def _commit(client: Nexus, files: Sequence[DeferredFile]) -> None:
+    steps: list[WriteStepParam | RenameStepParam] = []
+    room = _INLINE_BYTES
+    with ExitStack() as on_failure:
+        for file in files:
+            if not file.closed:
+                raise InvalidArgumentError("close the file before the transaction ends", {"path": file.path})
+            if file.content.closed:
+                continue
+            size = file.content.seek(0, io.SEEK_END)
+            file.content.seek(0)
+            if size <= room:
+                room -= size
+                step: WriteStepParam = {"op": "write", "path": file.path, "content": file.content.read()}
+                steps.append({**step, "parents": True, "if_none_match": "*" if file.exclusive else None})
+                continue
+            staged = posixpath.join(posixpath.dirname(file.path), f".nexus-transaction-{uuid.uuid4().hex}")
+            on_failure.callback(_remove_staged, client, staged)
+            client.write(staged, file.content, parents=True)
+            rename: RenameStepParam = {"op": "rename", "from": staged, "to": file.path}
+            steps.append({**rename, "replace": "refuse" if file.exclusive else "allow"})
+        if steps:
+            client.batch(steps)
+        on_failure.pop_all()
+
+
+def _remove_staged(client: Nexus, path: str) -> None:
+    try:
+        with suppress(NotFoundError):
+            client.remove(path)
+    except NexusError as error:
+        log.warning("a failed transaction left the file %s behind: %s", path, error)

@@ -1,0 +1,335 @@
+"""The fsspec filesystem behind `nexus://` URLs, for pandas, pyarrow, DuckDB and other libraries."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import posixpath
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime
+from glob import has_magic
+from pathlib import PurePosixPath
+from typing import Any, cast
+
+from fsspec.callbacks import DEFAULT_CALLBACK
+from fsspec.spec import AbstractFileSystem, _Cached, make_instance
+
+from .. import AsyncNexus, Nexus, Point, errors
+from .._codec import to_text
+from ..models import RenameStepParam, Stat
+from ._common import blocking, entries
+from ._fsspec_files import AtomicTransaction, DeferredFile, Opened, VersionFile
+
+Info = dict[str, Any]
+
+_IN_THE_PAST = re.compile(r"/\.nexus/at/([^/]+)")
+_MISSING = (FileNotFoundError, NotADirectoryError)
+_WRITE_MODES = {"overwrite": "wb", "create": "xb", "append": "ab"}
+
+
+class _Instances(_Cached):
+    """fsspec shares the instances whose arguments print alike, but these may have different keys."""
+
+    def __call__(cls, *args: Any, **options: Any) -> Any:
+        variables = sorted(item for item in os.environ.items() if item[0].startswith("NEXUS_"))
+        client = options.get("client")
+        options["_identity"] = id(client) if client else hashlib.sha256(ascii(variables).encode()).hexdigest()
+        return super().__call__(*args, **options)
+
+
+class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
+    """A zone as an fsspec filesystem. `nexus://a/b` is the path `/a/b`, and `nexus://.nexus/at/POINT/a/b` is its past.
+
+    Args:
+        client: The client to use, instead of `options`.
+        at: A revision, time or snapshot to show, read-only.
+        options: The arguments of `Nexus`, such as `url`, `key` and `session`.
+    """
+
+    protocol = "nexus"
+    root_marker = "/"
+    transaction_type = AtomicTransaction
+
+    def __init__(
+        self,
+        *,
+        client: Nexus | AsyncNexus | None = None,
+        at: Point | None = None,
+        _identity: object = None,
+        **options: Any,
+    ) -> None:
+        super().__init__()
+        if client and options:
+            raise errors.InvalidArgumentError(f"`client` cannot be combined with {', '.join(options)}")
+        self.client = blocking(client) if client else Nexus(**options)
+        self.at = at
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # Every copy has a new client, which would stay in the cache of instances for ever.
+        uncached = {"skip_instance_cache": True} if self.storage_options.get("client") else {}
+        return make_instance, (type(self), (), self.storage_options | uncached)
+
+    @classmethod
+    def _strip_protocol(cls, path: Any) -> Any:
+        return [_name(one) for one in path] if isinstance(path, list) else _name(path)
+
+    def unstrip_protocol(self, name: str) -> str:
+        return f"nexus:/{_name(name)}"
+
+    def info(self, path: str, **_: Any) -> Info:
+        return _info(_name(path), self._stat(path))
+
+    # The inherited versions of the next methods take an outage or a wrong key for a missing file.
+    def exists(self, path: str, **_: Any) -> bool:
+        return self._kind(path) is not None
+
+    def isdir(self, path: str) -> bool:
+        return self._kind(path) == "directory"
+
+    def isfile(self, path: str) -> bool:
+        return self._kind(path) == "file"
+
+    def find(
+        self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **_: Any
+    ) -> Any:
+        if maxdepth is not None and maxdepth < 1:
+            raise errors.InvalidArgumentError("maxdepth must be at least 1")
+        found = []
+        with suppress(*_MISSING):
+            found.append(self.info(path))
+        if found and found[0]["type"] == "directory":
+            found.extend(self._list(path, maxdepth))
+        wanted = {info["name"]: info for info in found if withdirs or info["type"] != "directory"}
+        return dict(sorted(wanted.items())) if detail else sorted(wanted)
+
+    def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
+        try:
+            found = list(self._list(path, 1))
+        except NotADirectoryError:
+            found = [self.info(path)]
+        return found if detail else [info["name"] for info in found]
+
+    def created(self, path: str) -> datetime:
+        return self._stat(path).created
+
+    def modified(self, path: str) -> datetime:
+        return self._stat(path).modified
+
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
+        if start is None and end is None and not options:
+            path, at = self._locate(path)
+            return self.client.read(path, at=at).data
+        with self.open(path, "rb", **{"cache_type": "none", **options}) as file:
+            wanted = range(file.size)[start:end]
+            file.seek(wanted.start)
+            return bytes(file.read(len(wanted)))
+
+    def get_file(
+        self, rpath: str, lpath: Any = None, callback: Any = DEFAULT_CALLBACK, outfile: Any = None, **options: Any
+    ) -> None:
+        """Downloads in one request, instead of one for each block."""
+        if options or outfile is not None or not isinstance(lpath, str | os.PathLike):
+            super().get_file(rpath, lpath, callback, outfile, **options)
+            return
+        path, at = self._locate(rpath)
+        try:
+            with self.client.path(path).at(at).open("rb") as source:
+                os.makedirs(os.path.dirname(lpath) or ".", exist_ok=True)
+                callback.set_size(source.size)
+                with open(lpath, "wb") as target:
+                    while piece := source.read(min(source.size, self.blocksize)):
+                        callback.relative_update(target.write(piece))
+        except errors.IsDirectoryError:
+            os.makedirs(lpath, exist_ok=True)
+
+    def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
+        with self.open(path, _write_mode(mode), **options) as file:
+            file.write(value)
+
+    def put_file(
+        self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **options: Any
+    ) -> None:
+        if os.path.isdir(lpath):
+            self.makedirs(rpath, exist_ok=True)
+            return
+        callback.set_size(os.path.getsize(lpath))
+        with open(lpath, "rb") as source, self.open(rpath, _write_mode(mode), **options) as target:
+            while piece := source.read(self.blocksize):
+                callback.relative_update(target.write(piece))
+
+    def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
+        if truncate or not self.exists(path):
+            self.pipe_file(path, b"", "overwrite" if truncate else "create", **options)
+        else:
+            self.client.set_attributes(self._writable(path), modified=datetime.now())
+
+    def cp_file(self, path1: str, path2: str) -> None:
+        source, at = self._locate(path1)
+        kind = self.client.stat(source, at=at, no_follow=True).kind
+        if kind == "file" and at is None and not self._intrans:
+            self.client.copy(source, self._writable(path2), replace="allow", parents=True)
+        elif kind == "directory" or self.isdir(path1):
+            self.makedirs(path2, exist_ok=True)
+        else:
+            with self.open(path2, "wb") as target:
+                self.get_file(path1, outfile=target)
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
+        """Renames in one commit, so files keep their history. It does not merge directories."""
+        if maxdepth is not None:
+            raise errors.UnsupportedError("mv does not support `maxdepth`; use copy and rm")
+        if isinstance(path2, list):
+            moves = list(zip(path1, path2, strict=True))
+        elif isinstance(path1, list) or has_magic(_name(path1)):
+            sources = [path for path in self.expand_path(path1) if recursive or not self.isdir(path)]
+            moves = _into(_topmost(sources), path2)
+        elif _name(path1) == _name(path2) or not (str(path2).endswith("/") or self.isdir(path2)):
+            moves = [(path1, path2)]
+        else:
+            moves = _into(self.ls(path1, detail=False) if str(path1).endswith("/") else [_name(path1)], path2)
+        steps: list[RenameStepParam] = [
+            {
+                "op": "rename",
+                "from": self._removable(old),
+                "to": self._writable(new),
+                "replace": "allow",
+                "parents": True,
+            }
+            for old, new in moves
+        ]
+        if steps:
+            self.client.batch(steps)
+
+    def mkdir(self, path: str, create_parents: bool = True, exist_ok: bool = False) -> None:
+        self.client.mkdir(self._writable(path), parents=create_parents, exist_ok=exist_ok)
+
+    def makedirs(self, path: str, exist_ok: bool = False) -> None:
+        self.mkdir(path, exist_ok=exist_ok)
+
+    def rmdir(self, path: str) -> None:
+        if self._stat(path).kind != "directory":
+            raise errors.NotDirectoryError("this is not a directory; use rm", {"path": path})
+        self.rm_file(path)
+
+    def rm_file(self, path: str) -> None:
+        self.client.remove(self._removable(path))
+
+    def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
+        if recursive and maxdepth is None:
+            for top in _topmost(self.expand_path(path)):
+                self.client.remove(self._removable(top), recursive=True)
+        else:
+            super().rm(path, recursive, maxdepth)
+
+    def _open(
+        self,
+        path: str,
+        mode: str = "rb",
+        autocommit: bool = True,
+        if_match: str | None = None,
+        opened: Opened | None = None,
+        **caching: Any,
+    ) -> Any:
+        if unknown := caching.keys() - {"block_size", "cache_type", "cache_options", "size"}:
+            raise errors.InvalidArgumentError(f"open does not support the option `{min(unknown)}`")
+        if mode == "rb":
+            return VersionFile(self, path, opened or self._version(path, if_match), **caching)
+        if mode not in _WRITE_MODES.values():
+            raise errors.UnsupportedError(f"the mode {mode!r} is not supported; use r, w, x or a")
+        path = self._writable(path)
+        # The commit checks this again, atomically.
+        if mode == "xb" and self.exists(path):
+            raise errors.AlreadyExistsError("the file already exists", {"path": path})
+        if autocommit:
+            return self.client.path(path).open(cast(Any, mode), if_match=if_match, parents=True)
+        if mode == "ab" or if_match is not None:
+            raise errors.UnsupportedError("a transaction cannot append or use `if_match`; do that outside it")
+        return DeferredFile(self.client, path, exclusive=mode == "xb")
+
+    def _version(self, name: str, if_match: str | None) -> Opened:
+        path, at = self._locate(name)
+        revision = self.client.revision().revision
+        stat = self._stat(name)
+        if stat.kind == "directory":
+            raise errors.IsDirectoryError("a directory cannot be opened as a file", {"path": path})
+        if if_match not in (None, stat.etag):
+            raise errors.ConflictError("the file no longer has the etag in `if_match`", {"path": path})
+        # At the file's own revision, its directory may have had another name.
+        return Opened(path, _info(name, stat), [at, stat.revision, revision])
+
+    def _locate(self, name: str) -> tuple[str, Point | None]:
+        name = _name(name)
+        past = _IN_THE_PAST.match(name)
+        return (name[past.end() :] or "/", past[1]) if past else (name, self.at)
+
+    def _writable(self, name: str) -> str:
+        path, at = self._locate(name)
+        if at is not None:
+            raise errors.PermissionDeniedError("the past is read-only", {"path": path, "at": to_text(at)})
+        return path
+
+    def _removable(self, name: str) -> str:
+        if self._intrans:
+            raise errors.UnsupportedError("a transaction cannot remove or rename; do that outside it", {"path": name})
+        return self._writable(name)
+
+    def _stat(self, name: str) -> Stat:
+        path, at = self._locate(name)
+        try:
+            return self.client.stat(path, at=at)
+        except errors.NotFoundError as error:
+            # Libraries would take a point that does not exist for an empty directory.
+            if at is not None and ("path" not in error.context or "oldest_readable" in error.context):
+                raise errors.InvalidArgumentError(error.message, error.context) from error
+            raise
+
+    def _kind(self, name: str) -> str | None:
+        try:
+            return self._stat(name).kind
+        except _MISSING:
+            return None
+
+    def _list(self, name: str, levels: int | None) -> Iterator[Info]:
+        top, at = self._locate(name)
+        for path, stat in entries(self.client, top, at, recursive=levels is None):
+            info = _info(posixpath.join(_name(name), path.removeprefix(top).lstrip("/")), stat)
+            yield info
+            if levels and levels > 1 and stat.kind == "directory":
+                yield from self._list(info["name"], levels - 1)
+
+
+def _name(path: object) -> str:
+    names = to_text(path).removeprefix("nexus://").split("/")
+    return "/" + "/".join(name for name in names if name not in ("", "."))
+
+
+def _info(name: str, stat: Stat) -> Info:
+    return {
+        "name": name,
+        "type": "other" if stat.kind == "symlink" else stat.kind,
+        "size": stat.size,
+        "mtime": stat.modified.timestamp(),
+        "created": stat.created.timestamp(),
+        "etag": stat.etag,
+        "version": stat.version,
+        "revision": stat.revision,
+    }
+
+
+def _write_mode(mode: str) -> str:
+    if mode not in _WRITE_MODES:
+        raise errors.InvalidArgumentError(f"the mode {mode!r} is not supported; use overwrite, create or append")
+    return _WRITE_MODES[mode]
+
+
+def _topmost(paths: list[str]) -> list[str]:
+    listed = set(paths)
+    return [path for path in paths if listed.isdisjoint(map(str, PurePosixPath(path).parents))]
+
+
+def _into(paths: list[str], directory: str) -> list[tuple[str, str]]:
+    """Pairs each path with its new path. Paths from several directories keep their layout, so none collide."""
+    common = posixpath.commonpath([posixpath.dirname(path) for path in paths] or ["/"])
+    return [(path, posixpath.join(_name(directory), posixpath.relpath(path, common))) for path in paths]

@@ -1,0 +1,191 @@
+"""fsspec's own suite, the guarantees that it does not cover, and the libraries that use `nexus://`."""
+
+import pickle
+import random
+import tomllib
+from pathlib import Path
+
+import duckdb
+import fsspec
+import pandas
+import pyarrow
+import pytest
+from fsspec.tests import abstract
+from pyarrow import parquet
+
+from nexus_filesystem import errors
+
+# The tests run without installing the package, so its entry point is registered here.
+PROJECT = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
+fsspec.register_implementation("nexus", PROJECT["entry-points"]["fsspec.specs"]["nexus"], clobber=True)
+
+LARGE = bytes(9 << 20)
+
+
+@pytest.fixture
+def fs(node, monkeypatch):
+    monkeypatch.setenv("NEXUS_URL", node.url)
+    monkeypatch.setenv("NEXUS_API_KEY", node.key)
+    return fsspec.filesystem("nexus")
+
+
+class TestAbstract(
+    abstract.AbstractCopyTests,
+    abstract.AbstractGetTests,
+    abstract.AbstractPutTests,
+    abstract.AbstractOpenTests,
+    abstract.AbstractPipeTests,
+    abstract.AbstractFixtures,
+):
+    @pytest.fixture
+    def fs(self, fs):
+        return fs
+
+    @pytest.fixture
+    def fs_path(self, root):
+        return str(root)
+
+
+def test_ranges_behave_like_slices(fs, root):
+    for data in (b"0123456789", b""):
+        fs.pipe(f"{root}/a #%é", data)
+        for start, end in [(None, None), (2, 5), (-3, None), (None, -2), (5, 2), (4, 4), (8, 99), (99, None), (-99, 1)]:
+            assert fs.cat_file(f"nexus:/{root}/a #%é", start, end) == data[start:end]
+
+
+@pytest.mark.parametrize("change", ["overwrite", "remove", "directory"])
+def test_an_open_file_keeps_its_version(fs, root, change):
+    data, path = random.Random(1).randbytes(50_000), f"{root}/final/a"
+    fs.pipe(f"{root}/draft/a", data)
+    fs.mv(f"{root}/draft", f"{root}/final")
+    with fs.open(path, block_size=1000) as file:
+        assert file.read(10) == data[:10]
+        fs.pipe(path, b"short")
+        if change != "overwrite":
+            fs.rm(path)
+        if change == "directory":
+            fs.mkdir(path)
+        assert pickle.loads(pickle.dumps(file)).read() == data[10:]
+        file.seek(-5, 2)
+        assert file.read() == data[-5:]
+
+
+def test_conditions_are_checked_at_the_commit(fs, root):
+    path = f"{root}/a"
+    first, second = fs.open(path, "xb"), fs.open(path, "xb")
+    first.write(b"first")
+    first.close()
+    with pytest.raises(FileExistsError):
+        second.close()
+    etag = fs.info(path)["etag"]
+    fs.pipe(path, b"!", mode="append")
+    with pytest.raises(errors.ConflictError):
+        fs.pipe(path, b"stale", if_match=etag)
+    with pytest.raises(ValueError, match="if_macth"):
+        fs.pipe(path, b"stale", if_macth=etag)
+    with pytest.raises(KeyError), fs.open(path, "wb") as file:
+        file.write(b"half")
+        raise KeyError
+    fs.touch(path, truncate=False)
+    assert fs.cat(path) == b"first!"
+
+
+def test_a_transaction_is_one_commit(fs, root):
+    fs.pipe(f"{root}/source", b"source")
+    with fs.transaction:
+        fs.pipe(f"{root}/new/large", LARGE)
+        fs.copy(f"{root}/source", f"{root}/new/copy")
+        pandas.DataFrame({"n": [1]}).to_csv(f"nexus:/{root}/new/a.csv", index=False)
+        pandas.DataFrame({"n": [1]}).to_parquet(f"nexus:/{root}/new/a.parquet")
+        assert fs.find(f"{root}/new") == []
+    revisions = [info["revision"] for info in fs.ls(f"{root}/new")]
+    assert revisions == revisions[:1] * 4
+    assert (fs.cat(f"{root}/new/large") == LARGE, fs.cat(f"{root}/new/a.csv")) == (True, b"n\n1\n")
+
+
+def test_a_failed_transaction_writes_nothing(fs, root):
+    with pytest.raises(FileExistsError), fs.transaction:
+        fs.pipe({f"{root}/small": b"small", f"{root}/large": LARGE})
+        fs.pipe(f"{root}/taken", b"mine", mode="create")
+        (root / "taken").write_text("theirs")
+    for mistake, cause in [
+        (lambda: fs.rm(f"{root}/taken"), "cannot remove"),
+        (lambda: fs.open(f"{root}/taken", "ab"), "cannot append"),
+        (lambda: fs.open(f"{root}/taken", "wb"), "close the file"),
+        (lambda: fs.transaction.start(), "nested"),
+    ]:
+        with pytest.raises(errors.NexusError, match=cause), fs.transaction:
+            fs.pipe(f"{root}/small", b"small")
+            mistake()
+    assert fs.cat(fs.find(root)) == {f"{root}/taken": b"theirs"}
+
+
+def test_moves_keep_history_and_links_are_not_walked(fs, nx, root):
+    for content in (b"old", b"new"):
+        fs.pipe({f"{root}/a/x": content, f"{root}/b/x": content})
+    fs.mv(f"{root}/a/x", f"{root}/a/")
+    fs.mv(f"{root}/*/x", f"{root}/c")
+    assert [fs.info(f"{root}/c/{name}/x")["version"] for name in "ab"] == [2, 2]
+    nx.symlink(str(root), root / "a/cycle")
+    nx.symlink("../c/a/x", root / "a/file")
+    assert [info["type"] for info in fs.ls(f"{root}/a")] == ["other", "file"]
+    fs.rm(f"{root}/a", recursive=True)
+    assert fs.find(root) == [f"{root}/c/a/x", f"{root}/c/b/x"]
+
+
+def test_instances_keep_their_own_keys_and_a_wrong_key_is_not_a_missing_file(fs, nx, node, root, monkeypatch):
+    assert pickle.loads(pickle.dumps(fsspec.filesystem("nexus", client=nx))).exists(root)
+    monkeypatch.setenv("NEXUS_API_KEY", "sk-wrong")
+    for wrong in (fsspec.filesystem("nexus"), fsspec.filesystem("nexus", client=type(nx)(node.url, "sk-wrong"))):
+        for method in (wrong.exists, wrong.isdir, wrong.isfile, wrong.find, wrong.glob):
+            with pytest.raises(errors.UnauthenticatedError):
+                method(f"{root}/*")
+
+
+def test_a_confined_key_works_in_a_session_that_can_be_undone(fs, nx, root):
+    options = {"key": nx.create_key("etl", "etl", "read-write", prefix=root).secret, "session": root.name}
+    pandas.DataFrame({"n": [1]}).to_csv(f"nexus:/{root}/a.csv.gz", storage_options=options)
+    assert list(pandas.read_csv(f"nexus:/{root}/a.csv.gz", storage_options=options).n) == [1]
+    fsspec.filesystem("nexus", **options).makedirs(root, exist_ok=True)
+    fs.makedirs("nexus://", exist_ok=True)
+    nx.undo(session=root.name)
+    assert fs.ls(root) == []
+
+
+def test_the_past_can_be_copied_but_not_changed(fs, nx, root):
+    past = f"/.nexus/at/{nx.write(root / 'a', 'old').revision}{root}"
+    fs.rm(f"{root}/a")
+    fs.copy(past, f"{root}/restored", recursive=True)
+    assert fs.cat(f"{root}/restored/a") == b"old"
+    for change in (fs.touch, fs.rm, fs.mkdir):
+        with pytest.raises(PermissionError, match="read-only"):
+            change(f"{past}/a")
+    assert fs.glob(f"{past}/restored/*") == []
+    for point in ("no-such-snapshot", "99999999"):
+        with pytest.raises(errors.NexusError, match=point):
+            fs.glob(f"/.nexus/at/{point}{root}/*")
+
+
+def test_pandas_pyarrow_and_duckdb_read_the_present_and_the_past(fs, nx, root):
+    def write(numbers):
+        table = pyarrow.table({"n": numbers, "year": [2025, 2026]})
+        parquet.write_to_dataset(table, f"{root}/t", ["year"], fs, existing_data_behavior="delete_matching")
+        table.to_pandas().to_parquet(f"nexus:/{root}/a.parquet")
+        return nx.revision().revision
+
+    revision, _ = write([1, 2]), write([10, 20])
+    now, past = f"nexus:/{root}", f"nexus://.nexus/at/{revision}{root}"
+    assert pandas.read_parquet(f"{now}/t", storage_options={"at": revision}).n.sum() == 3
+    assert parquet.read_table(f"{root}/t", filesystem=fsspec.filesystem("nexus", at=revision)).to_pandas().n.sum() == 3
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
+        database.register_filesystem(fs)
+        for url, total in ((now, 30), (past, 3)):
+            assert pandas.read_parquet(f"{url}/t").n.sum() == total
+            assert parquet.read_table(f"{url}/a.parquet", filesystem=fs).to_pandas().n.sum() == total
+            assert database.sql(f"select sum(n) from '{url}/t/*/*.parquet'").fetchall() == [(total,)]
+        growth = f"select a.n - b.n n, year from '{now}/a.parquet' a join '{past}/a.parquet' b using (year)"
+        for query, total in ((growth, 27), ("select 5 n", 5)):
+            database.sql(f"copy ({query}) to '{now}/out.parquet'")
+            assert database.sql(f"select sum(n) from '{now}/out.parquet'").fetchall() == [(total,)]
+        database.sql(f"copy ({growth}) to '{now}/parts' (format parquet, partition_by year)")
+        assert pandas.read_parquet(f"{now}/parts").n.sum() == 27
