@@ -19,6 +19,22 @@ fn the_client_passes_its_tests() {
     run(tool("pytest").args(["--quiet", "tests/client"]));
 }
 
+/// `nexus://` passes fsspec's suite, and works in pandas, pyarrow and DuckDB at any revision.
+#[test]
+fn the_fsspec_filesystem_passes_its_tests() {
+    run(tool("pytest").args(["--quiet", "tests/adapters/test_fsspec.py"]));
+}
+
+/// The adapters work in each framework's agent loop, and no agent overwrites what it has not read.
+#[test]
+fn the_adapters_pass_their_tests() {
+    run(tool("pytest").args([
+        "--quiet",
+        "tests/adapters",
+        "--ignore-glob=*/test_fsspec.py",
+    ]));
+}
+
 #[test]
 fn the_python_code_is_linted_and_formatted() {
     run(tool("ruff").args(["check", "../.."]));

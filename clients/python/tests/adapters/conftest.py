@@ -6,10 +6,20 @@ import threading
 
 import pytest
 
+from conftest import PROGRAMS
+from nexus_filesystem import LocalNode
+
 from .scripted_model import ScriptedModel
 
 # Importing the frameworks creates millions of objects, which the collector would scan again and again.
 gc.set_threshold(500_000)
+
+
+@pytest.fixture(scope="session")
+def node(environment):
+    """These tests make thousands of commits, and none of them queries the SQL tables."""
+    with LocalNode(program=PROGRAMS / "nexus-node", settings={"record_store": "none"}) as node:
+        yield node
 
 
 @pytest.fixture

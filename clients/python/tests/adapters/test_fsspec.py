@@ -1,6 +1,7 @@
 """fsspec's own suite, the guarantees that it does not cover, and the libraries that use `nexus://`."""
 
 import pickle
+import posixpath
 import random
 import tomllib
 from pathlib import Path
@@ -44,6 +45,12 @@ class TestAbstract(
     @pytest.fixture
     def fs_path(self, root):
         return str(root)
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def fs_glob_edge_cases_files(cls, node):
+        """Creates the suite's source tree once, because its many cases only read it."""
+        return cls()._glob_edge_cases_files(fsspec.filesystem("nexus", client=node.client()), posixpath.join, "/globs")
 
 
 def test_ranges_behave_like_slices(fs, root):
