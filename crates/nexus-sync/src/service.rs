@@ -19,7 +19,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::engine::{Cursor, Engine};
-use crate::messages::Part;
 use crate::records::FORMAT;
 use crate::vector::Vector;
 use crate::zone::ZoneStore;
@@ -80,6 +79,7 @@ struct Other {
     /// The cursor of the pages that it requests before it has acknowledged the earlier ones.
     ahead: Cursor,
     damage: Option<Damage>,
+    unreadable: fetching::Unreadable,
     /// Why the last pull from it failed.
     failure: Option<String>,
     /// Whether the reason was a full disk or quota.
@@ -93,11 +93,10 @@ struct Other {
 }
 
 /// The result of a comparison that had to skip files. It holds while this site lacks the same changes, and
-/// the other site still cannot read the part.
+/// the other site still cannot read the same parts.
 #[derive(Clone)]
 struct Damage {
     lacking: (Vector, u64),
-    part: Part,
     message: String,
 }
 

@@ -18,6 +18,7 @@ use crate::records::{FORMAT, Source, Update};
 use crate::zone::{GONE, Staged, ZoneStore, gone, if_intact};
 
 const CHUNK_BYTES_MAX: u64 = ChunkSizes::DEFAULT.bytes_max as u64;
+const UNREADABLE_MAX: usize = 16;
 const REQUESTS_IN_FLIGHT: usize = 8;
 /// A response of this size fits in the flow-control window of its stream, so it takes one round trip.
 const RESPONSE_BYTES: u64 = 1_000_000;
@@ -30,9 +31,11 @@ pub(super) struct Remote {
     pub link: Arc<dyn SiteLink>,
     pub site: SiteInfo,
     pub store: Arc<ZoneStore>,
-    /// The last part that the site could not read.
-    pub unreadable: Arc<Mutex<Option<Part>>>,
+    pub unreadable: Unreadable,
 }
+
+/// By etag, a part of each content that a site could not read since the last successful pull.
+pub(super) type Unreadable = Arc<Mutex<HashMap<Bytes, Part>>>;
 
 /// The contents of some updates, by etag.
 #[derive(Default)]
@@ -135,7 +138,7 @@ impl Remote {
     }
 
     /// Returns `None` for each part that the other site cannot read.
-    pub(super) async fn fetch(&self, mut parts: &[Part]) -> Result<Vec<Option<Bytes>>> {
+    async fn fetch(&self, mut parts: &[Part]) -> Result<Vec<Option<Bytes>>> {
         let mut requests = Vec::new();
         while !parts.is_empty() {
             let mut bytes = 0;
@@ -162,7 +165,10 @@ impl Remote {
         let checked = parts.into_iter().map(|part| match received.next() {
             Some(bytes) if bytes.len() as u64 == part.length => Ok(Some(bytes)),
             Some(bytes) if bytes.is_empty() => {
-                *self.unreadable.lock() = Some(part);
+                let mut unreadable = self.unreadable.lock();
+                if unreadable.len() < UNREADABLE_MAX {
+                    unreadable.insert(part.source.etag.clone(), part);
+                }
                 Ok(None)
             }
             _ => Err(refused("a content with the wrong size")),
@@ -170,7 +176,26 @@ impl Remote {
         checked.collect()
     }
 
+    /// Asks again for the unreadable parts, or for that of one content. Returns whether there are any, and
+    /// none has become readable.
+    pub(super) async fn is_still_unreadable(&self, only: Option<&Source>) -> Result<bool> {
+        let mut parts: Vec<Part> = self.unreadable.lock().values().cloned().collect();
+        if let Some(source) = only {
+            parts.retain(|it| it.source.etag == source.etag);
+            parts.iter_mut().for_each(|it| it.source = source.clone());
+        }
+        let fetched = self.fetch(&parts).await?;
+        for (part, _) in parts.iter().zip(&fetched).filter(|it| it.1.is_some()) {
+            self.unreadable.lock().remove(&part.source.etag);
+        }
+        Ok(!parts.is_empty() && fetched.iter().all(Option::is_none))
+    }
+
     async fn large(&self, source: &Source, present: Option<InodeRecord>) -> Result<Stored> {
+        // Otherwise each attempt would read all that precedes the damage.
+        if self.is_still_unreadable(Some(source)).await? {
+            return Err(gone(&source.path));
+        }
         let layout = self
             .ask(Question::Layout(source.clone()))
             .await?

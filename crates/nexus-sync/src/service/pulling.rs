@@ -1,6 +1,5 @@
 //! Receives the changes that another site has, from its log or by a comparison.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{OptionFuture, join};
@@ -34,7 +33,12 @@ impl Site {
         let needs_room = pulled
             .as_ref()
             .is_err_and(|it| it.kind() == Kind::LimitExceeded);
-        self.other(from.id, |it| it.needs_room = needs_room);
+        self.other(from.id, |it| {
+            it.needs_room = needs_room;
+            if pulled.is_ok() {
+                (it.damage, it.unreadable) = Default::default();
+            }
+        });
         let failure = pulled.as_ref().err().map(ToString::to_string);
         let earlier = self.other(from.id, |it| {
             std::mem::replace(&mut it.failure, failure.clone())
@@ -55,7 +59,7 @@ impl Site {
             link: self.link()?,
             site: from.clone(),
             store: self.store.clone(),
-            unreadable: Arc::default(),
+            unreadable: self.other(from.id, |it| it.unreadable.clone()),
         };
         let vector = self.scan().await.state.vector.clone();
         self.flush().await?;
@@ -143,7 +147,7 @@ impl Site {
     async fn check_damage(&self, remote: &Remote, theirs: &Vector) -> Result<()> {
         if let Some(damage) = self.other(remote.site.id, |it| it.damage.clone())
             && damage.lacking == self.lacking(theirs).await
-            && remote.fetch(&[damage.part]).await?.contains(&None)
+            && remote.is_still_unreadable(None).await?
         {
             return Err(Error::corrupt(damage.message));
         }
@@ -190,12 +194,11 @@ impl Site {
             named.join(", ")
         );
         let lacking = self.lacking(theirs).await;
-        let damage = remote.unreadable.lock().take().map(|part| Damage {
+        let damage = Damage {
             lacking,
-            part,
             message: message.clone(),
-        });
-        self.other(remote.site.id, |it| it.damage = damage);
+        };
+        self.other(remote.site.id, |it| it.damage = Some(damage));
         Err(Error::corrupt(message))
     }
 }

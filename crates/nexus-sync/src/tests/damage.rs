@@ -2,12 +2,13 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use nexus_fs::{At, Etag};
+use nexus_fs::{At, Etag, MoveOptions};
+use nexus_kernel::Durability;
 use nexus_tree::content::blob_key;
 
 use super::sites::{Running, TestSite, settle, sites};
 
-/// Removes the blob of a file, or its first chunk.
+/// Removes the blob of a file, or its last chunk.
 async fn damage(site: &Running, path: &str) {
     let (store, stat) = (
         &site.site.store,
@@ -15,7 +16,7 @@ async fn damage(site: &Running, path: &str) {
     );
     let inode = store.view().inode(stat.ino.0).await.unwrap().unwrap();
     let content = &store.tree.content;
-    let etag = match content.layout(&inode.record).await.unwrap().chunks.first() {
+    let etag = match content.layout(&inode.record).await.unwrap().chunks.last() {
         Some(chunk) => Etag::from_bytes(&chunk.etag).unwrap(),
         None => stat.etag.unwrap(),
     };
@@ -94,4 +95,35 @@ async fn damage_at_the_receiver_does_not_stop_a_merge_an_append_or_a_patch() {
     }
     settle(&[&b, &a]).await;
     assert_eq!(b.conflicts(&b.files).await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_repaired_blob_is_noticed_and_a_renamed_file_leaves_its_history() {
+    let [a, b] = sites().await;
+    a.write("/2", "old").await;
+    settle(&[&a, &b]).await;
+    let before = At::Revision(b.files.revision().await.unwrap());
+    for path in ["/1", "/2"] {
+        a.write(path, &path.repeat(10_000)).await;
+        damage(&a, path).await;
+    }
+    a.files
+        .rename("/2", "/3", MoveOptions::default())
+        .await
+        .unwrap();
+    assert!(
+        b.pull(&a)
+            .await
+            .unwrap_err()
+            .message()
+            .contains("read /1, /3,")
+    );
+    assert_eq!(b.files.read("/2", before).await.unwrap().bytes, "old");
+    let content = &a.site.store.tree.content;
+    content
+        .store("/1".repeat(10_000).into(), Durability::Sync)
+        .await
+        .unwrap();
+    assert!(b.pull(&a).await.unwrap_err().message().contains("read /3,"));
+    assert_eq!(b.read("/1").await.unwrap().len(), 20_000);
 }

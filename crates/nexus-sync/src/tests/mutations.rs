@@ -173,7 +173,7 @@ fn rewritten(
                 (number, bytes) = (
                     NUMBERS[value % NUMBERS.len()],
                     TEXTS[value % TEXTS.len()].into(),
-                )
+                );
             }
         }
         *count += 1;
