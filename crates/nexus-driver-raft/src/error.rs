@@ -39,7 +39,7 @@ pub(crate) fn rolled_back() -> Error {
 
 pub(crate) fn contradicted() -> Error {
     Error::conflict(
-        "the other sites have lost changes that this site has, because one of them was started \
+        "the copies of the zone have different histories, because a site was started \
          from an old copy of its data folder; run `nexus zones leave --force` at each site, \
          compare the copies, and share one again",
     )

@@ -140,7 +140,7 @@ pub(crate) struct Group {
     /// The index of the last `Check` entry, the tick at which it was applied, and a snapshot of the
     /// rows at that entry.
     checked: Option<(u64, u64, Arc<dyn MetastoreSnapshot>)>,
-    /// The tick at which a quarantined member stops.
+    /// The tick at which a quarantined, restored or diverged member stops.
     stops_at: Option<u64>,
     rest: non_root::IdleState,
     election: placed::Election,
@@ -164,9 +164,7 @@ impl Group {
         if applied > head.compacted_index + entries.len() as u64 {
             return Err(unreadable("the end of the log"));
         }
-        if head.is_quarantined {
-            return Err(checks::quarantined());
-        }
+        checks::check_may_run(&head)?;
         // The commit index is persisted only with other writes, so it may be stale. Raft panics if
         // it is lower than the applied index.
         head.commit = head.commit.max(applied);
@@ -186,7 +184,7 @@ impl Group {
             max_inflight_msgs: 64,
             ..Config::default()
         };
-        let incarnations = incarnations::Incarnations::begin(&mut head, tuning.seed)?;
+        let incarnations = incarnations::Incarnations::begin(&mut head, tuning.seed);
         let raw = RawNode::new(&config, Entries::new(head, entries), &logger::logger());
         let mut group = Self {
             raw: raw.map_err(|why| unreadable("the log").because(why))?,
@@ -375,7 +373,7 @@ impl Group {
         }
         if message.to != self.id()
             || envelope.recovered_at != self.members().recovered_at
-            || !self.compare_incarnations(message.from, &envelope.incarnations)
+            || !self.compare_incarnations(&message, &envelope.incarnations)
         {
             return Ok(());
         }
@@ -404,19 +402,12 @@ impl Group {
         }
         self.note_for_election(&message);
         match message.get_msg_type() {
-            MessageType::MsgUnreachable => {}
-            MessageType::MsgAppend if self.contradicts_committed(&message) => {
-                self.failure = Some(crate::error::contradicted());
-            }
             MessageType::MsgSnapshot => self.take_offer(message),
             MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
             MessageType::MsgTimeoutNow if !self.is_fit() || self.declines() => {}
             MessageType::MsgHeartbeat if self.has_erased(message.commit) => {
                 message.commit = 0;
                 logger::ignored(self.raw.step(message));
-            }
-            MessageType::MsgHeartbeat if self.was_rolled_back(message.commit) => {
-                self.stop_as_restored();
             }
             MessageType::MsgHup if message.log_term > 0 => self.campaign_for(&message),
             MessageType::MsgHup => self.campaign_if_safe(),

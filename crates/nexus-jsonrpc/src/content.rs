@@ -137,7 +137,7 @@ pub(crate) fn written(changed: Changed) -> Written {
         .stat
         .expect("a successful write returns the file's attributes");
     Written {
-        replication: changed.replication.map(|it| it.as_str()),
+        replication: changed.replication.map(nexus_api::ReplicationLevel::as_str),
         ..stat.into()
     }
 }

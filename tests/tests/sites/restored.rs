@@ -1,6 +1,6 @@
 //! Tests of sites that return with old data.
 
-use nexus_tests::{Sites, sh};
+use nexus_tests::{Polling, Sites, sh};
 
 use super::replicas::{await_status, leader, ok, patiently, read, write};
 
@@ -17,12 +17,16 @@ fn copy_and_continue(sites: &mut Sites, site: usize) {
 /// Stops all sites, and starts only the restored one and one other.
 fn restore(sites: &mut Sites, site: usize, other: usize) {
     (0..3).for_each(|it| sites.kill(it));
-    sh(&sites.home(site).data(), "rm -r ./*; cp -a ../copy/. .");
+    sh(
+        &sites.home(site).data(),
+        "mkdir ../latest; mv ./* ../latest; cp -a ../copy/. .",
+    );
     sites.restart(other);
     sites.restart(site);
 }
 
 /// A site that starts from an old copy of its data folder is stopped for good, even by a follower.
+/// Its proper folder still works.
 #[test]
 fn an_old_data_folder_does_not_vote() {
     let mut sites = Sites::start(3);
@@ -38,11 +42,13 @@ fn an_old_data_folder_does_not_vote() {
     (0..2).for_each(|site| sites.restart(site));
     assert_eq!(read(&sites, 0, "/team/f"), "acknowledged");
     write(&sites, 1, "/team/f", "unharmed");
-    ok(&sites.cli(2), "zones leave team --force");
-    assert_eq!(sites.node(2).http().read("/team/f").status, 404);
+    sites.kill(2);
+    sh(&sites.home(2).data(), "rm -r ./*; mv ../latest/* .");
+    sites.restart(2);
+    assert_eq!(read(&sites, 2, "/team/f"), "unharmed");
 }
 
-/// If no running site can know better, the site that has the forgotten writes keeps and reports them.
+/// If no running site can know better, the loss is reported when the site that has the writes returns.
 #[test]
 fn writes_that_a_majority_has_forgotten_are_reported() {
     let mut sites = Sites::start(3);
@@ -52,7 +58,18 @@ fn writes_that_a_majority_has_forgotten_are_reported() {
     restore(&mut sites, 2, 1);
     write(&sites, 1, "/team/f", "diverged");
     sites.restart(0);
-    await_status(&sites, 0, "the other sites have lost changes");
+    let reports = |site: usize| {
+        sites
+            .status("team", site)
+            .to_string()
+            .contains("different histories")
+    };
+    Polling::by_process().until("a site reports the loss", || reports(0) || reports(1));
+    let stopped = usize::from(!reports(0));
+    sites.kill(1 - stopped);
+    sites.restart(stopped);
+    await_status(&sites, stopped, "different histories");
+    sites.restart(0);
     ok(&sites.cli(0), "zones leave team --force");
     assert_eq!(read(&sites, 0, "/team/f"), "acknowledged");
 }

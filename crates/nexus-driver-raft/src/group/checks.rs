@@ -6,6 +6,8 @@ use std::sync::Arc;
 use nexus_kernel::{Error, MetastoreSnapshot, Result};
 
 use super::{ELECTION_TICKS, Group};
+use crate::error::{contradicted, rolled_back};
+use crate::wire::Head;
 
 /// How many ticks the snapshot for a check is held if it is not requested. Meanwhile the store
 /// cannot reuse freed space.
@@ -38,23 +40,40 @@ impl Group {
         Ok(rows)
     }
 
-    /// Quarantines this member permanently. It stops after a delay that lets it respond to the
-    /// request.
     pub(crate) fn quarantine(&mut self) {
-        self.raw.mut_store().head.is_quarantined = true;
+        self.stop_for_good(|head| head.is_quarantined = true);
+    }
+
+    /// Stores why this member must never run again. It stops after a delay that lets it respond.
+    pub(super) fn stop_for_good(&mut self, mark: fn(&mut Head)) {
+        if self.stops_at.is_some() {
+            return;
+        }
+        mark(&mut self.raw.mut_store().head);
         self.write(false, Vec::new());
         self.stops_at = Some(self.ticks + ELECTION_TICKS as u64);
     }
 
     pub(super) fn check_quarantine(&self) -> Result<()> {
         match self.stops_at {
-            Some(tick) if self.ticks >= tick && self.written == self.writes => Err(quarantined()),
+            Some(tick) if self.ticks >= tick && self.written == self.writes => {
+                check_may_run(&self.raw.store().head)
+            }
             _ => Ok(()),
         }
     }
 }
 
-pub(super) fn quarantined() -> Error {
+pub(super) fn check_may_run(head: &Head) -> Result<()> {
+    match head {
+        _ if head.is_quarantined => Err(quarantined()),
+        _ if head.is_restored => Err(rolled_back()),
+        _ if head.has_diverged => Err(contradicted()),
+        _ => Ok(()),
+    }
+}
+
+fn quarantined() -> Error {
     Error::corrupt(
         "this node is quarantined because its metastore differs from those of the other \
          members; keep its data folder for diagnosis, remove the node, and join again \

@@ -3,14 +3,16 @@
 //!
 //! A member counts the log writes that store votes and entries, and each of its starts is an
 //! *incarnation*. Every message lists the latest known incarnations of all members. One that began
-//! below a count that an earlier one had reported was restored.
+//! below a count that an earlier one had reported was restored. If both have written, the members
+//! that followed them have different histories.
 
-use nexus_kernel::Result;
 use raft::eraftpb::{Message, MessageType};
 
 use super::{ELECTION_TICKS, Group};
-use crate::error::rolled_back;
 use crate::wire::{Head, Incarnation};
+
+/// A message that only carries the list of incarnations. Raft never sends this type.
+const NOTICE: MessageType = MessageType::MsgUnreachable;
 
 pub(super) struct Incarnations {
     /// This member's incarnation, with the count that is durable.
@@ -21,30 +23,23 @@ pub(super) struct Incarnations {
 
 impl Incarnations {
     /// Begins an incarnation. Returns `None` unless the group spans sites.
-    pub(super) fn begin(head: &mut Head, seed: u64) -> Result<Option<Self>> {
+    pub(super) fn begin(head: &mut Head, seed: u64) -> Option<Self> {
         if head.members().members.iter().all(|it| it.site == 0) {
-            return Ok(None);
+            return None;
         }
         let own = head.incarnation_of(head.id);
-        if own.is_restored() {
-            return Err(rolled_back());
-        }
+
         (own.id, own.began_at) = (seed | 1, own.reached);
-        Ok(Some(Self {
+        Some(Self {
             own: *own,
             has_news: false,
-        }))
+        })
     }
 }
 
 impl Incarnation {
-    fn is_restored(&self) -> bool {
-        self.reached == u64::MAX
-    }
-
-    /// The mark supersedes every other incarnation, so it spreads to all members.
-    fn mark_restored(&mut self) {
-        (self.id, self.began_at, self.reached) = (0, 0, u64::MAX);
+    fn has_written(&self) -> bool {
+        self.reached > self.began_at
     }
 
     /// Returns whether this incarnation began without a write that another one has made.
@@ -52,12 +47,9 @@ impl Incarnation {
         self.id != other.id && self.began_at < other.reached
     }
 
-    fn merge(&mut self, other: &Self) {
-        if self.lacks_writes_of(other) && other.lacks_writes_of(self) {
-            self.mark_restored();
-        } else if other.reached > self.reached {
-            *self = *other;
-        }
+    /// Returns whether two incarnations have made different writes under the same count.
+    fn conflicts_with(&self, other: &Self) -> bool {
+        self.id != other.id && self.began_at.max(other.began_at) < self.reached.min(other.reached)
     }
 }
 
@@ -102,40 +94,49 @@ impl Group {
     }
 
     /// Learns what the sender of a message knows, and returns whether Raft may see the message.
-    pub(super) fn compare_incarnations(&mut self, from: u64, theirs: &[Incarnation]) -> bool {
+    pub(super) fn compare_incarnations(
+        &mut self,
+        message: &Message,
+        theirs: &[Incarnation],
+    ) -> bool {
         let Some(state) = &mut self.incarnations else {
             return true;
         };
-        let (head, own, mut is_outdated) = (&mut self.raw.mut_store().head, state.own, false);
-        for heard in theirs.iter().filter(|it| it.member != own.member) {
-            if head.members().get(heard.member).is_some() {
+        let (head, own) = (&mut self.raw.mut_store().head, state.own);
+        let (mut is_outdated, mut is_restored, mut has_diverged) = (false, false, false);
+        for heard in theirs {
+            if heard.member == own.member {
+                is_restored |= own.lacks_writes_of(heard);
+            } else if head.members().get(heard.member).is_some() {
                 let known = head.incarnation_of(heard.member);
-                let before = *known;
-                known.merge(heard);
-                state.has_news |= *known != before;
-                is_outdated |= heard.member == from && heard.lacks_writes_of(known);
+                if heard.member == message.from && heard.lacks_writes_of(known) {
+                    is_outdated = true;
+                } else if heard.conflicts_with(known) {
+                    has_diverged = true;
+                } else if heard.has_written() && heard.reached > known.reached {
+                    (*known, state.has_news) = (*heard, true);
+                }
             }
         }
-        if theirs
-            .iter()
-            .any(|it| it.member == own.member && own.lacks_writes_of(it))
-        {
-            self.stop_as_restored();
+        if is_restored || self.lacks_acknowledged(message) && !is_outdated {
+            self.stop_for_good(|head| head.is_restored = true);
+        } else if !is_outdated && (has_diverged || self.contradicts_committed(message)) {
+            self.stop_for_good(|head| head.has_diverged = true);
         }
-        if self.is_restored() {
+        if message.get_msg_type() == NOTICE {
             return false;
         }
-        // The message may only be late. Its sender can tell from the list in this notice.
-        if let Some(sender) = self.member(from).filter(|_| is_outdated) {
-            let notice = Message {
-                msg_type: MessageType::MsgUnreachable,
+        let is_refused = is_outdated || self.stops_at.is_some();
+        // The message may only be late. Its sender can tell from the list in the notice.
+        if is_refused {
+            self.send_now(Message {
+                msg_type: NOTICE,
                 from: own.member,
-                to: from,
+                to: message.from,
                 ..Message::default()
-            };
-            self.out.network.send(sender, self.envelope(notice));
+            });
         }
-        !is_outdated
+        !is_refused
     }
 
     /// Stores what was learnt since the last log write, and forgets the members that have left.
@@ -150,40 +151,18 @@ impl Group {
         }
     }
 
-    fn is_restored(&self) -> bool {
-        let head = &self.raw.store().head;
-        head.incarnations
-            .iter()
-            .any(|it| it.member == head.id && it.is_restored())
-    }
-
-    pub(super) fn stop_as_restored(&mut self) {
-        if !self.is_restored() {
-            let head = &mut self.raw.mut_store().head;
-            head.incarnation_of(head.id).mark_restored();
-            self.write(false, Vec::new());
-        }
-    }
-
-    /// Stops a restored member once it would still know that after a restart.
-    pub(super) fn check_not_restored(&self) -> Result<()> {
-        match self.is_restored() && self.written == self.writes {
-            true => Err(rolled_back()),
-            false => Ok(()),
-        }
-    }
-
-    /// Returns whether this is a site's member that lacks an entry which it has acknowledged.
-    pub(super) fn was_rolled_back(&self, acknowledged: u64) -> bool {
-        self.incarnations.is_some() && acknowledged > self.raw.raft.raft_log.last_index()
+    /// Returns whether a heartbeat commits an entry that this member has acknowledged, but lacks.
+    fn lacks_acknowledged(&self, message: &Message) -> bool {
+        message.get_msg_type() == MessageType::MsgHeartbeat
+            && message.commit > self.raw.raft.raft_log.last_index()
     }
 
     /// Returns whether the leader has replaced an entry that is committed here, which Raft would not
     /// notice. A restored member and others that knew no better can elect such a leader.
-    pub(super) fn contradicts_committed(&self, append: &Message) -> bool {
+    fn contradicts_committed(&self, append: &Message) -> bool {
         let raft = &self.raw.raft;
         let entries = append.entries.iter().map(|it| (it.index, it.term));
-        self.incarnations.is_some()
+        append.get_msg_type() == MessageType::MsgAppend
             && append.term >= raft.term
             && raft.raft_log.term(self.committed()).is_ok_and(|latest| {
                 entries

@@ -29,7 +29,7 @@ impl Group {
     /// `Corrupt` if an entry cannot be decoded or this member is quarantined.
     pub(crate) fn advance(&mut self) -> Result<()> {
         self.check_quarantine()?;
-        self.check_not_restored()?;
+
         self.failure.take().map_or(Ok(()), Err)?;
         // This comes first, so that a term ends before entries from another term change its state.
         self.note_role();
@@ -64,7 +64,10 @@ impl Group {
         log.append(&entries);
         let mut reached = None;
         if ready.must_sync() {
-            reached = self.count_write();
+            let has_voted = changes_vote && log.head.vote != raft::INVALID_ID;
+            if has_voted || snapshot.is_some() || !entries.is_empty() {
+                reached = self.count_write();
+            }
             self.write(snapshot.is_some(), entries);
         }
         // A sole voter becomes the leader immediately. If it sent entries before its term was
@@ -136,7 +139,7 @@ impl Group {
             match message.get_msg_type() {
                 _ if is_kept_back => {}
                 MessageType::MsgAppend if self.early.is_in_period() || !self.outbox.is_empty() => {
-                    self.outbox.add(message)
+                    self.outbox.add(message);
                 }
                 _ => self.send_now(message),
             }
