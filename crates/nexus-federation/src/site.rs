@@ -203,11 +203,7 @@ impl Site {
         if self.state.follows() {
             return work.await;
         }
-        // A commit beyond a further mount would prove nothing about this zone's roles.
-        if self.state.has_mounts() {
-            self.node.confirm_since(begun).await?;
-            return work.await;
-        }
+
         match work.await {
             Ok(plan) if is_plan => Ok(plan),
             Err(error) if error.kind() == Kind::Unavailable => Err(error),

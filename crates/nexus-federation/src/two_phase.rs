@@ -84,3 +84,10 @@ impl Request for BatchPart {}
 pub(crate) fn is_from_coordinator(request: &AnyRequest) -> bool {
     request.get::<LocateZones>().is_some() || request.get::<BatchPart>().is_some()
 }
+
+/// Returns whether a request has no effect until a decision follows.
+pub(crate) fn is_preparation(request: &AnyRequest) -> bool {
+    request
+        .get::<BatchPart>()
+        .is_some_and(|it| matches!(it.phase, Phase::Prepare { .. }))
+}

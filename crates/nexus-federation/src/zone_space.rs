@@ -9,13 +9,14 @@ use nexus_fs::{At as When, Ino, MountPoint, Session};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::guest::{EVERYONE, mount_ended};
 use nexus_service_api::{Context, Principal, join_prefixes};
+use tokio::time::Instant;
 
 use crate::claim::{Claim, common_prefixes};
 use crate::idempotency;
 use crate::records::{MountRecord, Reference, ReferenceKind, Target};
 use crate::site::{Located, Site};
 use crate::space::{Passage, Point, Space, at_beyond};
-use crate::two_phase::LocateZones;
+use crate::two_phase::{LocateZones, is_preparation};
 
 impl Site {
     /// Returns the reference through which a guest from the zone `home` enters, and counts the request.
@@ -131,8 +132,14 @@ impl Passage for Site {
             .context
             .principal
             .check_in_force(|| state.clock.now())?;
+        let only_commits =
+            request.policy.retry == Retry::WithKey && request.row.right != Right::Read;
         if mount.target != Target::Here {
             state.check_not_shared()?;
+            // A commit beyond the mount proves nothing about this zone's keys and roles.
+            if only_commits && !is_preparation(&request) {
+                self.node.confirm_since(Instant::now()).await?;
+            }
         }
         match &mount.target {
             Target::Zone(name) => {
@@ -142,8 +149,7 @@ impl Passage for Site {
                 let claim = Claim::of(&state.shares, &caller.context, point)?;
                 idempotency::shorten(&mut caller);
                 let is_plan = request.get::<LocateZones>().is_some();
-                let only_commits =
-                    request.policy.retry == Retry::WithKey && request.row.right != Right::Read;
+
                 let locating = match is_plan || only_commits {
                     true => self.node.locate_unconfirmed(name),
                     false => self.node.locate(name),

@@ -151,6 +151,13 @@ impl Zones {
         let report = self.host.import(staged, name, archive, replaced).await?;
         if let Some(site) = &report.site {
             check_label("site", site)?;
+            if self.list.find(name).is_ok_and(|it| it.site != report.site) {
+                tracing::warn!(
+                    zone = name,
+                    site,
+                    "the backup is from another site than the zone that it replaces; check the roles"
+                );
+            }
         }
         if let (Some(problem), Ok(_)) = (report.problems.first(), self.list.find(name)) {
             return Err(Error::corrupt(

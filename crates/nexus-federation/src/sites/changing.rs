@@ -260,7 +260,9 @@ impl Roster {
         let mut ended = None;
         self.update(|group| ended = group.change.take_if(|it| it.id == id))
             .await?;
-        self.root.node.publish_freeze(&self.zone).await?;
+        if let Err(error) = self.root.node.publish_freeze(&self.zone).await {
+            tracing::warn!(%error, zone = self.zone, "cannot resume writes yet; will retry");
+        }
         match ended.filter(|it| !it.has_done(Step::Commit)) {
             Some(abandoned) => self.discard_kept(&abandoned).await,
             None => Ok(()),
