@@ -78,7 +78,7 @@ test("the TypeScript client connects, keeps its reads across a refresh, and is r
     assert.equal(await node.read("/work/docs/plan"), "a better plan");
 
     await page.goto(`${node.url}/console/agents`);
-    await page.use("Revoke", page.row("helpful-writer"));
+    await page.use("Revoke", page.row("helpful-writer@127.0.0.1"));
     await page.submit("Revoke");
     await page.see(/^revoked$/i);
     await assert.rejects(call("read", { path: "plan" }), /revoked/);

@@ -151,6 +151,9 @@ it("a token works only on its MCP endpoint, and creates no other credential", as
     "create_public_link",
     "create_webhook",
     "enable_workflow",
+    "run_workflow",
+    "forget",
+    "delete_snapshot",
     "share",
   ])
     assert.match((await client.call(tokens, "call_operation", { name })).text, /connected with OAuth/);

@@ -80,6 +80,15 @@ function introduction({ client_name, return_to }) {
   );
 }
 
+/**
+ * The name includes the host, so that a hosted client cannot pass for another one.
+ * @param {Authorization} request
+ */
+function agentName({ client_name, return_to }) {
+  const words = client_name.toLowerCase().match(/[a-z0-9]+/g) ?? ["assistant"];
+  return `${words.join("-")}@${new URL(return_to).hostname}`;
+}
+
 /** @param {{request: Authorization}} props */
 function Choice({ request }) {
   const [parent, setParent] = useState(home());
@@ -111,11 +120,8 @@ function Choice({ request }) {
       expiry: { ...EXPIRY, options: LIFETIMES },
       agent: {
         label: "Name in the history",
-        value:
-          request.client_name
-            .toLowerCase()
-            .match(/[a-z0-9]+/g)
-            ?.join("-") ?? "assistant",
+        value: agentName(request),
+        hint: "Your agents with the same name share their memories.",
       },
     },
     async action({ folder, rights, expiry, agent }) {

@@ -28,38 +28,27 @@ fn served() -> impl Iterator<Item = &'static Served> {
         .filter(move |served| served.json.is_some() && !is_for_people(&served.row))
 }
 
-/// Returns whether an OAuth grant may call an operation. What is not listed is refused, so that a token
-/// cannot be turned into other access, such as a key, a public link, a webhook or a role.
-fn is_for_oauth_grants(row: &Row) -> bool {
-    const GROUPS: [&str; 16] = [
-        "change",
-        "conflicts",
-        "contexts",
-        "feed",
-        "files",
-        "history",
-        "learning",
-        "locks",
-        "memories",
-        "metadata",
-        "quotas",
-        "read",
-        "search",
-        "skills",
-        "snapshots",
-        "workspaces",
-    ];
-    const NAMES: [&str; 8] = [
-        "get_workflow_run",
-        "list_mounts",
-        "list_workflow_runs",
-        "list_workflows",
-        "run_workflow",
-        "who",
-        "whoami",
-        "why",
-    ];
-    GROUPS.contains(&row.group) || NAMES.contains(&row.name)
+/// The operations that an OAuth grant may call. They leave out whatever gives other access (keys,
+/// links, webhooks, roles), acts with another key (workflows), or destroys history.
+const FOR_OAUTH_GRANTS: &str = "
+    whoami who why list_mounts list_quotas check_space
+    stat list usage duplicates mkdir rename copy symlink hard_link edit batch
+    metadata set_metadata tags set_tags find search search_status read_text build_context
+    versions rollback log revision sync diff diff_tree lineage undo restore
+    list_activity review_session last_changes list_conflicts resolve_conflict
+    create_snapshot list_snapshots get_snapshot
+    get_workspace list_workspaces fork list_forks merge merge_texts
+    acquire_lock extend_lock release_lock inspect_lock list_locks
+    remember recall update_memory memory_graph list_memory_directories
+    start_trajectory add_to_trajectory trajectory list_trajectories
+    reflect update_playbook playbook list_playbooks
+    list_skills skill install_skill import_skills export_skill publish_skill list_skill_proposals";
+
+impl Catalog {
+    fn is_oauth_grant(&self, context: &Context) -> bool {
+        let people = self.0.services.people.as_ref();
+        people.is_some_and(|people| people.oauth().is_grant(&context.principal))
+    }
 }
 
 static OFFERED: LazyLock<Vec<Offered>> = LazyLock::new(|| {
@@ -91,6 +80,9 @@ impl Operations for Catalog {
     fn workflows<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<WorkflowTool>> {
         let zone = self.0.client(context.clone());
         Box::pin(async move {
+            if self.is_oauth_grant(context) {
+                return Vec::new();
+            }
             // The other tools are still listed if workflows are not available or their node is
             // down.
             let tools = zone.call(ListWorkflowTools::default()).await;
@@ -111,13 +103,11 @@ impl Operations for Catalog {
             );
             return futures::future::err(unknown.with("operation", name.escape_debug())).boxed();
         };
-        if !found.is_some_and(|served| is_for_oauth_grants(&served.row))
-            && let Some(people) = &self.0.services.people
-            && people.oauth().is_grant(&context.principal)
+        if self.is_oauth_grant(context) && !FOR_OAUTH_GRANTS.split_whitespace().any(|it| it == name)
         {
             let refusal = Error::denied(
-                "an assistant that is connected with OAuth cannot manage access or automation; ask \
-                 the person to do this",
+                "an assistant that is connected with OAuth cannot call this operation; ask the \
+                 person to do it",
             );
             return futures::future::err(refusal.with("operation", name)).boxed();
         }

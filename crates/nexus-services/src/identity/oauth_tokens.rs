@@ -11,8 +11,8 @@ use super::secret::with_zone;
 const MARK: &str = "sk-oauth-";
 const ACCESS_NANOS: i64 = 3_600 * 1_000_000_000;
 /// For this long, a replaced refresh token returns the current tokens. The official TypeScript client
-/// sends its refresh token once for each of its concurrent requests.
-const RETRY_NANOS: i64 = 10 * 1_000_000_000;
+/// sends its refresh token once for each of its concurrent requests, and a response can be lost.
+const RETRY_NANOS: i64 = 60 * 1_000_000_000;
 /// The maximum number of valid access tokens of a grant.
 const EXCHANGES_MAX: usize = 8;
 

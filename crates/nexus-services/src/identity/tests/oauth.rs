@@ -72,7 +72,7 @@ async fn codes_tokens_and_grants_expire() {
 }
 
 #[tokio::test]
-async fn a_replaced_refresh_token_revokes_the_grant_after_ten_seconds() {
+async fn a_replaced_refresh_token_revokes_the_grant_after_a_minute() {
     let world = World::new().await;
     let first = world
         .exchange(&world.consent().await, Some("challenge"))
@@ -81,14 +81,14 @@ async fn a_replaced_refresh_token_revokes_the_grant_after_ten_seconds() {
     let second = world.exchange(&first.refresh, None).await.unwrap();
     let third = world.exchange(&second.refresh, None).await.unwrap();
     let world = world.restarted().await;
-    world.clock.set(9 * SECOND);
+    world.clock.set(59 * SECOND);
     let again = world.exchange(&first.refresh, None).await.unwrap();
     assert_eq!(
         (&again.access, &again.refresh),
         (&third.access, &third.refresh)
     );
     let watcher = world.holder_of(&third).unwrap();
-    world.clock.set(10 * SECOND);
+    world.clock.set(60 * SECOND);
     assert!(world.exchange(&second.refresh, None).await.is_err());
     assert!(world.holder_of(&third).is_err() && watcher.revocation.is_revoked());
     assert!(world.exchange(&third.refresh, None).await.is_err());
