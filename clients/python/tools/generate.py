@@ -33,6 +33,8 @@ FOR_BROWSERS_AND_TUS = {
     "go_on",
     "instead",
 }
+# `set_attributes` has a hand-written route, and so no policy. A plugin's command may have effects.
+RETRY = {"set_attributes": "with_key", "call_plugin": "never"}
 RENAMED = {"list": "list_directory"}
 PATHS = {"path", "path_prefix", "to_path", "from", "to", "fork", "into", "of", "existing", "directory", "prefix"}
 POINTS = {"at", "since", "until"}
@@ -232,8 +234,7 @@ def method(types: Types, verb: str, route: str, operation: Schema) -> str:
         if media_type != "application/json":
             decorator, returned = "stream", f"Iterator[{returned}]"
     options = ", body=True" if "requestBody" in operation else ""
-    # The routes below `files` are not generated from the operation table, so they have no policy.
-    retry = "with_key" if route.startswith("files/") else operation.get("x-nexus-retry", "never")
+    retry = RETRY.get(name) or operation.get("x-nexus-retry", "never")
     if verb != "get" and retry != "never":
         options += f', retry="{retry}"'
     return (

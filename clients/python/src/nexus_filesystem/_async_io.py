@@ -2,17 +2,17 @@
 
 import asyncio
 import os
-from collections.abc import AsyncGenerator, AsyncIterable, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterable, Iterable
 from typing import Any, TypeAlias
 
 import anyio
 
 from ._request import PIECE_BYTES
-from .models import Written
 
 Source: TypeAlias = Iterable[bytes] | AsyncIterable[bytes]
 
 sleep = asyncio.sleep
+run_blocking = asyncio.to_thread
 
 
 def uncancelled() -> anyio.CancelScope:
@@ -43,31 +43,3 @@ async def pieces(source: Source) -> AsyncGenerator[bytes]:
     else:
         for piece in source:
             yield piece
-
-
-class Pipe:
-    """Passes pieces to a request that runs in a task."""
-
-    def __init__(self, send: Callable[[Source], Awaitable[Written]]) -> None:
-        self._queue: asyncio.Queue[bytes] = asyncio.Queue()
-        self._room = asyncio.Semaphore(2)
-        self._task = asyncio.ensure_future(send(self._pieces()))
-        self._task.add_done_callback(lambda _: self._room.release())
-
-    async def put(self, piece: bytes) -> None:
-        await self._room.acquire()
-        if self._task.done():
-            self._task.result()
-        self._queue.put_nowait(piece)
-
-    async def finish(self) -> Written:
-        self._queue.put_nowait(b"")
-        return await self._task
-
-    def abort(self) -> None:
-        self._task.cancel()
-
-    async def _pieces(self) -> AsyncGenerator[bytes]:
-        while piece := await self._queue.get():
-            yield piece
-            self._room.release()

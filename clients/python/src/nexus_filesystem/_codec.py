@@ -16,6 +16,7 @@ Point: TypeAlias = int | datetime | str
 
 _SECRET_WORDS = (
     "secret",
+    "access_key",
     "token",
     "password",
     "invitation",

@@ -33,7 +33,8 @@ class LocalNode:
     Args:
         data: The data folder, which is kept. By default it is temporary, and deleted when the node stops.
         key: A key of an existing data folder. Without it, each start creates an administrator's key.
-        settings: Settings of the node by name. `NEXUS_*` variables do not apply.
+        settings: Settings of the node by name. They appear on its command line, which other users can see.
+            `NEXUS_*` variables do not apply.
         program: The path of `nexus-node`. By default it comes from the platform wheel, or else the PATH.
         timeout: The seconds to wait for the node to start.
     """

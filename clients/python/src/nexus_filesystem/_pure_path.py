@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import functools
+import os
 from datetime import datetime
 from pathlib import PurePosixPath
 from typing import Self, TypeAlias
@@ -114,5 +115,7 @@ class PureNexusPath:
 PathArg: TypeAlias = str | PurePosixPath | PureNexusPath
 
 
-def _segment(path: PathArg) -> str | PurePosixPath:
-    return path._current() if isinstance(path, PureNexusPath) else path
+def _segment(path: PathArg) -> str:
+    text = path._current() if isinstance(path, PureNexusPath) else os.fspath(path)
+    # pathlib would keep exactly two leading slashes.
+    return "/" + text.lstrip("/") if text.startswith("/") else text

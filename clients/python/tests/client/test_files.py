@@ -14,11 +14,11 @@ from nexus_filesystem import errors
 MIB = random.Random(41).randbytes(1 << 20)
 
 
-def test_a_writer_streams_and_commits_only_at_its_end(connect, relay, root):
-    with connect(relay.url).path(root, "f").open("wb") as file:
+def test_a_large_writer_commits_once_although_the_response_is_lost(connect, relay, root):
+    relay.faults = [0]
+    with connect(relay.url, retry_for=120).path(root, "f").open("wb") as file:
         for _ in range(11):
             file.write(MIB)
-        eventually(lambda: relay.sent > 4 << 20)
         assert not (root / "f").exists()
     assert file.result.stat.version == 1
     assert (root / "f").read_bytes() == MIB * 11
@@ -36,13 +36,24 @@ def test_an_exception_writes_nothing(connect, relay, root, size):
     assert not (root / "f").exists()
 
 
-def test_a_failed_writer_cannot_be_committed(connect, dead_url):
+def test_an_iterator_is_sent_while_it_is_produced(connect, relay, root):
+    def pieces():
+        yield MIB
+        eventually(lambda: relay.sent > 0)
+        assert not (root / "f").exists()
+        yield MIB
+
+    assert connect(relay.url).write(root / "f", pieces()).stat.size == 2 << 20
+
+
+def test_a_failed_writer_cannot_be_committed(connect, root, tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "missing"))
     with (
         pytest.raises(OSError, match="earlier write"),
-        connect(dead_url).path("f").open("wb") as file,
-        pytest.raises(ConnectionError),
+        connect().path(root, "f").open("wb") as file,
+        pytest.raises(FileNotFoundError),
     ):
-        file.write(MIB * 12)
+        file.write(MIB * 9)
 
 
 def test_a_cancelled_task_writes_nothing_and_its_session_is_undone(node, root):
@@ -89,8 +100,9 @@ def test_the_standard_library_accepts_the_files(root):
 
 
 def test_a_reader_keeps_its_version_through_seeks_and_changes(connect, nx, root):
-    path, model, choose = root / "f", io.BytesIO(MIB), random.Random(1).randrange
-    etag = nx.write(path, MIB).stat.etag
+    path, model, choose = root / "new/f", io.BytesIO(MIB), random.Random(1).randrange
+    etag = nx.write(root / "old/f", MIB, parents=True).stat.etag
+    nx.rename(root / "old", root / "new")
     with connect().path(path).open("rb") as file:
         assert (file.etag, file.size) == (etag, len(MIB))
         for change in lambda: None, lambda: path.write_text("new"), path.unlink:
@@ -104,9 +116,9 @@ def test_a_reader_keeps_its_version_through_seeks_and_changes(connect, nx, root)
 
 
 def test_a_reader_resumes_where_its_connection_broke(connect, relay, root):
-    (root / "f").write_bytes(MIB)
+    revision = root.client.write(root / "f", MIB).revision
     relay.faults = [600_000, 100_000]
-    with connect(relay.url, retry_for=120).path(root, "f").open("rb") as file:
+    with connect(relay.url, retry_for=120).path(root, "f").at(revision).open("rb") as file:
         assert file.read() == MIB
     assert relay.opened == 3
     assert relay.received < 1.3 * len(MIB)

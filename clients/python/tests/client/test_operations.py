@@ -74,9 +74,11 @@ def test_a_fence_stops_changes_after_its_lease(nx, root):
 
 
 def test_an_exception_undoes_only_the_session_and_frees_its_name(nx, root):
+    derived = nx.with_options(timeout=None)
     for attempt in "12":
         with pytest.raises(KeyError, match="was undone"), nx.session(root.name, undo_on_error=True):
             (root / "mine").write_text("x")
+            derived.write(root / "also mine", "x")
             nx.with_options(session=None).write(root / attempt, "x")
             raise KeyError
     assert [path.name for path in root.iterdir()] == ["1", "2"]

@@ -86,7 +86,7 @@ def test_a_walk_can_be_pruned(root):
 
 def test_a_path_is_a_value_and_never_a_local_path(nx):
     path = nx.path("a", "b.txt")
-    assert {path, pickle.loads(pickle.dumps(path)), path.parents[1] / "a//b.txt/"} == {path}
+    assert {path, pickle.loads(pickle.dumps(path)), path.parents[1] / "//a//b.txt/"} == {path}
     assert path.parent < path != path.at(1)
     with pytest.raises(TypeError):
         os.fspath(path)

@@ -91,6 +91,11 @@ def test_an_error_ends_a_stream(connect, relay):
 
 
 def test_a_restart_loses_no_event_and_shows_no_partial_upload(connect, tmp_path):
+    def interrupted():
+        yield bytes(1 << 20)
+        first.stop()
+        yield b"end"
+
     with LocalNode(tmp_path, settings={"shutdown.deadline": "1s"}) as first, Relay(first) as relay:
         nx = connect(relay.url, first.key, retry_for=0)
         watch = nx.watch("/*.txt", timeout=120)
@@ -98,9 +103,8 @@ def test_a_restart_loses_no_event_and_shows_no_partial_upload(connect, tmp_path)
         events = iter(watch)
         assert next(events).path == "/a.txt"
         within_commit = watch.position
-        with pytest.raises(ConnectionError), nx.path("large.txt").open("wb") as file:
-            file.write(bytes(10 << 20))
-            first.stop()
+        with pytest.raises(ConnectionError):
+            nx.write("/large.txt", interrupted())
         with LocalNode(tmp_path) as relay.node, relay.node.client() as other:
             other.write("/c.txt", "c")
             relay.faults = [LOST]

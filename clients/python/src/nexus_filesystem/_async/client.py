@@ -70,6 +70,8 @@ class AsyncNexus(Operations, AsyncCaller):
         variables: Mapping[str, str] = os.environ if use_environment else {}
         self._transport = AsyncTransport(_config.resolve(url, key, zone, fingerprint, ca_file, use_environment))
         self._session = session or variables.get("NEXUS_SESSION") or None
+        # A `session` block applies to all clients that share this object.
+        self._scope = object()
         self._fences = variables.get("NEXUS_FENCE", "").splitlines()
         self._timeout, self._retry_for = timeout, retry_for
 
@@ -80,7 +82,7 @@ class AsyncNexus(Operations, AsyncCaller):
     @property
     def session_name(self) -> str | None:
         """The session of the calls that the current thread or task makes."""
-        return _sessions.get({}).get(self, self._session)
+        return _sessions.get({}).get(self._scope, self._session)
 
     def with_options(
         self,
@@ -92,10 +94,11 @@ class AsyncNexus(Operations, AsyncCaller):
     ) -> Self:
         """Returns a client with other options, which shares this one's connections.
 
+        Unless it is given a `session`, it also shares the `session` blocks.
         A fence is `f"{lease.token} {lease.resource}"`. Changes then fail unless that lease is held.
         """
         client = copy.copy(self)
-        client._session = self.session_name if session is ... else session
+        client._session, client._scope = (self._session, self._scope) if session is ... else (session, object())
         client._timeout = self._timeout if timeout is ... else timeout
         client._retry_for = self._retry_for if retry_for is None else retry_for
         client._fences = [*self._fences, *fences]
@@ -113,15 +116,15 @@ class AsyncNexus(Operations, AsyncCaller):
         can use the client that the block yields.
 
         With `undo_on_error`, any exception undoes the session, and gets a note that gives the result.
-        The session must have no earlier changes, because those would be undone too.
+        An undo selects by name, so the name must be new, and nobody else may use it meanwhile.
         """
         name = f"python-{uuid.uuid4().hex[:12]}" if name is None else name
         if undo_on_error and await self._has_changes(name):
             message = "the session already has changes, which an error would undo too; choose another name"
             raise errors.AlreadyExistsError(message, {"session": name})
-        token = _sessions.set({**_sessions.get({}), self: name})
+        token = _sessions.set({**_sessions.get({}), self._scope: name})
         try:
-            yield self.with_options()
+            yield copy.copy(self)
         except BaseException as error:
             if undo_on_error and not isinstance(error, GeneratorExit):
                 with _async_io.uncancelled():
@@ -140,7 +143,7 @@ class AsyncNexus(Operations, AsyncCaller):
         length: int | None = None,
         if_match: str | None = None,
     ) -> Content:
-        """Reads a file, or up to `length` bytes from `offset`, into memory."""
+        """Reads a file, or up to `length` bytes from `offset`, into memory. A `version` is read only whole."""
         if offset < 0 or (length is not None and length < 1):
             raise errors.InvalidArgumentError("`offset` must not be negative, and `length` must be positive")
         wanted = f"bytes={offset}-{offset + length - 1 if length else ''}" if offset or length else None
@@ -300,22 +303,24 @@ class AsyncNexus(Operations, AsyncCaller):
         return f"{type(self).__name__}({','.join(self.urls)!r}, session={self.session_name!r})"
 
     def __getstate__(self) -> dict[str, Any]:
+        """Makes a copy or pickle keep the current session outside its block."""
         return vars(self) | {"_session": self.session_name}
 
     async def _has_changes(self, session: str) -> bool:
         try:
             await self.undo(session=session, dry_run=True, on_conflict="skip")
-        except errors.NotFoundError:
-            return False
+        except errors.NotFoundError as error:
+            # Retention has removed the start of the session, so it could never be undone.
+            return "oldest_readable" in error.context
         return True
 
     async def _undo_session(self, session: str) -> str:
         try:
             # If the undo belonged to a session, undoing that session would redo the changes.
             await self.with_options(session=None).undo(session=session)
-        except errors.NotFoundError:
-            return "had nothing to undo"
         except errors.NexusError as error:
+            if isinstance(error, errors.NotFoundError) and "oldest_readable" not in error.context:
+                return "had nothing to undo"
             return f"could not be undone: {error}"
         return "was undone"
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+import tempfile
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING
+from typing import IO, TYPE_CHECKING
 
 from .. import _async_io
 from .._codec import Point
@@ -16,7 +17,6 @@ from .transport import AsyncResponse
 if TYPE_CHECKING:
     from .client import AsyncNexus
 
-# Up to this size, a file is sent in one request when it is closed, which can be retried.
 _BUFFERED_BYTES_MAX = 8 << 20
 
 
@@ -24,7 +24,9 @@ class AsyncDownload:
     """Reads one version of a file, across seeks, lost connections and later writes."""
 
     def __init__(self, client: AsyncNexus, path: str, at: Point | None, etag: str | None) -> None:
-        self._client, self._at = client, at
+        self._client = client
+        # The points in history at which to look for the version, in order.
+        self._points = [at]
         self.path, self.etag = path, etag
         self.position = self.size = 0
         self._response: AsyncResponse | None = None
@@ -35,8 +37,12 @@ class AsyncDownload:
         self._process = os.getpid()
 
     async def start(self) -> None:
-        headers = (await self._get(None)).headers
-        self.size, self.etag, self._revision = self._end, headers["etag"].strip('"'), headers["x-nexus-revision"]
+        if self._points == [None]:
+            current = await self._client.revision()
+            self._points.append(current.revision)
+        response = await self._get(None)
+        self.size, self.etag = self._end, response.headers["etag"].strip('"')
+        self._points.append(response.headers["x-nexus-revision"])
 
     async def peek(self) -> memoryview:
         """Returns some bytes at the position, or none at the end of the file."""
@@ -89,18 +95,18 @@ class AsyncDownload:
         """Requests little after a seek, and more each time that reading continues in sequence."""
         wanted = f"bytes={self.position}-{self.position + self._window - 1}"
         self._window = min(self._window * 8, self.size)
-        try:
-            return await self._get(wanted)
-        except (ConflictError, NotFoundError):
-            self._at = self._revision
-        try:
-            return await self._get(wanted)
-        except (NotFoundError, InvalidArgumentError) as error:
-            message = "the file has changed, and the version that was opened cannot be found; open it again"
-            raise ConflictError(message, {"path": self.path}) from error
+        while self._points:
+            try:
+                return await self._get(wanted)
+            except (ConflictError, NotFoundError, InvalidArgumentError):
+                del self._points[0]
+        message = "the file has changed, and the version that was opened cannot be found; open it again"
+        raise ConflictError(message, {"path": self.path})
 
     async def _get(self, wanted: str | None) -> AsyncResponse:
-        request = Request("GET", file_route(self.path), {"at": self._at}, {"range": wanted, "if-match": self.etag})
+        request = Request(
+            "GET", file_route(self.path), {"at": self._points[0]}, {"range": wanted, "if-match": self.etag}
+        )
         self._response = response = await self._client._send(request, streamed=True)
         self._next = self.position if response.status == 206 else 0
         self._end = self._next + int(response.headers["content-length"])
@@ -108,13 +114,17 @@ class AsyncDownload:
 
 
 class AsyncUpload:
-    """Sends what is written as one request, which changes nothing unless it is completed."""
+    """Collects what is written, in memory and then in a temporary file, and sends it in one request.
+
+    A request that stayed open meanwhile could not be retried, and the node would end it if the
+    program paused for a minute.
+    """
 
     def __init__(self, path: str, send: Callable[[bytes | _async_io.Source], Awaitable[Written]]) -> None:
         self.path, self._send = path, send
         self.position = 0
         self._buffer = bytearray()
-        self._pipe: _async_io.Pipe | None = None
+        self._file: IO[bytes] | None = None
         self._aborted = False
         self._process = os.getpid()
 
@@ -124,10 +134,8 @@ class AsyncUpload:
         try:
             for start in range(0, len(data), PIECE_BYTES):
                 self._buffer += data[start : start + PIECE_BYTES]
-                if len(self._buffer) > (PIECE_BYTES if self._pipe else _BUFFERED_BYTES_MAX):
-                    self._pipe = self._pipe or _async_io.Pipe(self._send)
-                    await self._pipe.put(bytes(self._buffer))
-                    self._buffer.clear()
+                if len(self._buffer) > _BUFFERED_BYTES_MAX:
+                    await self._spill()
         except BaseException:
             self.abort()
             raise
@@ -137,19 +145,26 @@ class AsyncUpload:
     async def commit(self) -> Written:
         self._check()
         try:
-            if self._pipe is None:
+            if self._file is None:
                 return await self._send(bytes(self._buffer))
-            if self._buffer:
-                await self._pipe.put(bytes(self._buffer))
-            return await self._pipe.finish()
+            await self._spill()
+            self._file.seek(0)
+            return await self._send(self._file)
         finally:
             self.abort()
 
     def abort(self) -> None:
         self._aborted = True
         self._buffer.clear()
-        if self._pipe:
-            self._pipe.abort()
+        if self._file:
+            self._file.close()
+
+    async def _spill(self) -> None:
+        self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
+        data, self._buffer = self._buffer, bytearray()
+        await _async_io.run_blocking(self._file.write, data)
+        # A forked process would write buffered bytes a second time.
+        self._file.flush()
 
     def _check(self) -> None:
         if self._process != os.getpid():

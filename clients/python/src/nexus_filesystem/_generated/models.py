@@ -836,6 +836,7 @@ class RestoreReport(Model):
     problems: list[str]
     revision: int
     secrets: bool
+    site: str | None = None
     zone: str
 
 class RetentionPolicy(Model):
@@ -874,6 +875,14 @@ class RunStep(Model):
     name: str
     output: Any
     state: Literal["done", "skipped", "failed", "planned"]
+
+class S3Credential(Model):
+    """A new S3 credential. Its access key id and secret are not stored, and are returned only this once."""
+    access_key_id: str
+    expires: datetime | None = None
+    key_id: str
+    secret_access_key: str
+    session: str
 
 class SearchAnswer(Model):
     """The results of a search."""
@@ -1454,13 +1463,13 @@ __all__ = ["ActivityPage", "AddToTrajectoryEventParam", "Agent", "BackupInfo", "
     "PluginOutput", "PrunedBackups", "PublicLink", "QuotaUse", "Recollection", "Reconciled", "Record", "RecordsStatus",
     "Refusal", "RelationChange", "RelationChanges", "RelationExpansion", "RelationPage", "RelationSchema",
     "Remembered", "RemoveStepParam", "RenameStepParam", "ReplicaInvitation", "Replicated", "RestoreReport",
-    "RetentionPolicy", "RetentionPolicyKeep", "RunFailure", "RunPage", "RunStep", "SearchAnswer", "SearchStatus",
-    "ServiceRow", "SessionReview", "SessionSummary", "SetRetentionKeepParam", "Sharing", "SiteConflict", "Skill",
-    "SkillArchive", "SkillFile", "SkillList", "SkillProposal", "SkillProposals", "Snapshot", "SnapshotPage",
-    "SqlAnswer", "SqlColumn", "SqlSchema", "SqlTable", "Stat", "StorageEntry", "StoragePart", "StorageUsage",
-    "StoreMount", "StoreSync", "Subscription", "Tags", "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent",
-    "TreeChange", "TreeDiffPage", "TreeEvent", "UndoConflict", "UndoEffect", "UndoLines", "UndoMerged", "UndoReport",
-    "UnfinishedUpload", "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage", "Usage",
-    "User", "Verdict", "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage",
-    "WriteStepParam", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement", "ZoneShare",
-    "ZoneSplit", "ZoneStatus"]
+    "RetentionPolicy", "RetentionPolicyKeep", "RunFailure", "RunPage", "RunStep", "S3Credential", "SearchAnswer",
+    "SearchStatus", "ServiceRow", "SessionReview", "SessionSummary", "SetRetentionKeepParam", "Sharing",
+    "SiteConflict", "Skill", "SkillArchive", "SkillFile", "SkillList", "SkillProposal", "SkillProposals", "Snapshot",
+    "SnapshotPage", "SqlAnswer", "SqlColumn", "SqlSchema", "SqlTable", "Stat", "StorageEntry", "StoragePart",
+    "StorageUsage", "StoreMount", "StoreSync", "Subscription", "Tags", "ToldRelation", "Trajectories", "Trajectory",
+    "TrajectoryEvent", "TreeChange", "TreeDiffPage", "TreeEvent", "UndoConflict", "UndoEffect", "UndoLines",
+    "UndoMerged", "UndoReport", "UnfinishedUpload", "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam",
+    "UploadPage", "Usage", "User", "Verdict", "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace",
+    "WorkspacePage", "WriteStepParam", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement",
+    "ZoneShare", "ZoneSplit", "ZoneStatus"]

@@ -129,7 +129,7 @@ class Operations:
             restore_to: str | None = None) -> m.CurrentRevision:
         """Remove a conflict from the list at all sites, and optionally bring the losing content back."""
 
-    @operation("POST", "context", body=True)
+    @operation("POST", "context", body=True, retry="always")
     def build_context(self, *, at: Point | None = None, sources: Sequence[m.ContextSourceParam] | None = None,
             tokens: int | None = None) -> m.BuiltContext:
         """Assemble files, passages and memories into one text that fits a token budget. Earlier sources appear first
@@ -379,7 +379,7 @@ class Operations:
     def limit_key(self, key_id: str, *, rate: m.LimitKeyRateParam | None = None) -> m.Key:
         """Set the rate limit of an API key. Requires admin rights."""
 
-    @operation("POST", "last-changes", body=True)
+    @operation("POST", "last-changes", body=True, retry="always")
     def last_changes(self, paths: Sequence[str], *, at: Point | None = None) -> list[m.LastChange]:
         """Show who last changed each of several files. A path is left out if it is missing or hidden, or if you cannot
         see its last commit in the log. Adding or removing an entry does not count as a change of its directory."""
@@ -473,7 +473,7 @@ class Operations:
             scope: Literal["mine", "agent", "user", "zone", "global", "all"] | None = None) -> m.MemoryGraph:
         """Show the entities that memories are about, and the relations between them."""
 
-    @operation("POST", "memories/recall", body=True)
+    @operation("POST", "memories/recall", body=True, retry="always")
     def recall(self, query: str | None = None, *, at: datetime | None = None, directory: PathArg | None = None,
             entity: str | None = None, kind: str | None = None, limit: int | None = None,
             mode: Literal["both", "words", "meaning"] | None = None,
@@ -489,7 +489,7 @@ class Operations:
         """Merge a fork. The changes made in the fork since it was created or last merged are applied to the directory
         that was forked. The merge is one atomic commit."""
 
-    @operation("POST", "merge/texts", body=True)
+    @operation("POST", "merge/texts", body=True, retry="always")
     def merge_texts(self, base: str, ours: str, theirs: str) -> m.MergedText:
         """Merge two versions of a text line by line, without changing any file. Each text may have at most 4 MiB."""
 
@@ -732,7 +732,12 @@ class Operations:
             durability: Literal["sync", "relaxed"] | None = None) -> m.Changed:
         """Restore an earlier version of a file as its newest version."""
 
-    @operation("POST", "search", body=True)
+    @operation("POST", "s3/credentials", body=True)
+    def create_s3_credential(self, *, expires: datetime | None = None, session: str | None = None) -> m.S3Credential:
+        """Create a credential with which S3 clients act as your API key. The credential ends when your key does. It is
+        listed among your delegations, and can be revoked like a key."""
+
+    @operation("POST", "search", body=True, retry="always")
     def search(self, query: str, *, at: Point | None = None, include: Sequence[str] | None = None,
             limit: int | None = None, mode: Literal["both", "words", "meaning"] | None = None,
             one_per_file: bool = False, path: PathArg | None = None, rerank: bool = False,
@@ -1079,7 +1084,7 @@ class Operations:
     def get_workflow_run(self, id: int, *, wait_ms: int = 0) -> m.WorkflowRun:
         """Show a workflow execution with its steps."""
 
-    @operation("POST", "workflows/test", body=True)
+    @operation("POST", "workflows/test", body=True, retry="always")
     def test_workflow(self, workflow: str, *, inputs: Any | None = None, revision: int | None = None) -> m.WorkflowRun:
         """Simulate the current version of a workflow file, and report what it would do. Nothing is changed or sent."""
 

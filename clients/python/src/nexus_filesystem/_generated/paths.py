@@ -180,7 +180,7 @@ class NexusPath(PureNexusPath, Openable):
 
     def _upload(self, mode: str, if_match: str | None, parents: bool) -> Upload:
         # The copy of the client keeps the current session, wherever the file is closed.
-        client, path = self.client.with_options(), self._current()
+        client, path = self.client.with_options(session=self.client.session_name), self._current()
         send = client.append if mode == "a" else client.write
         return Upload(
             path, functools.partial(send, path, if_match=if_match, exclusive=mode == "x", parents=parents)

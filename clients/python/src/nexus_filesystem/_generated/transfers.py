@@ -4,8 +4,9 @@
 from __future__ import annotations
 
 import os
+import tempfile
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import IO, TYPE_CHECKING
 
 from .. import _sync_io
 from .._codec import Point
@@ -17,7 +18,6 @@ from .transport import Response
 if TYPE_CHECKING:
     from .client import Nexus
 
-# Up to this size, a file is sent in one request when it is closed, which can be retried.
 _BUFFERED_BYTES_MAX = 8 << 20
 
 
@@ -25,7 +25,9 @@ class Download:
     """Reads one version of a file, across seeks, lost connections and later writes."""
 
     def __init__(self, client: Nexus, path: str, at: Point | None, etag: str | None) -> None:
-        self._client, self._at = client, at
+        self._client = client
+        # The points in history at which to look for the version, in order.
+        self._points = [at]
         self.path, self.etag = path, etag
         self.position = self.size = 0
         self._response: Response | None = None
@@ -36,8 +38,12 @@ class Download:
         self._process = os.getpid()
 
     def start(self) -> None:
-        headers = (self._get(None)).headers
-        self.size, self.etag, self._revision = self._end, headers["etag"].strip('"'), headers["x-nexus-revision"]
+        if self._points == [None]:
+            current = self._client.revision()
+            self._points.append(current.revision)
+        response = self._get(None)
+        self.size, self.etag = self._end, response.headers["etag"].strip('"')
+        self._points.append(response.headers["x-nexus-revision"])
 
     def peek(self) -> memoryview:
         """Returns some bytes at the position, or none at the end of the file."""
@@ -90,18 +96,18 @@ class Download:
         """Requests little after a seek, and more each time that reading continues in sequence."""
         wanted = f"bytes={self.position}-{self.position + self._window - 1}"
         self._window = min(self._window * 8, self.size)
-        try:
-            return self._get(wanted)
-        except (ConflictError, NotFoundError):
-            self._at = self._revision
-        try:
-            return self._get(wanted)
-        except (NotFoundError, InvalidArgumentError) as error:
-            message = "the file has changed, and the version that was opened cannot be found; open it again"
-            raise ConflictError(message, {"path": self.path}) from error
+        while self._points:
+            try:
+                return self._get(wanted)
+            except (ConflictError, NotFoundError, InvalidArgumentError):
+                del self._points[0]
+        message = "the file has changed, and the version that was opened cannot be found; open it again"
+        raise ConflictError(message, {"path": self.path})
 
     def _get(self, wanted: str | None) -> Response:
-        request = Request("GET", file_route(self.path), {"at": self._at}, {"range": wanted, "if-match": self.etag})
+        request = Request(
+            "GET", file_route(self.path), {"at": self._points[0]}, {"range": wanted, "if-match": self.etag}
+        )
         self._response = response = self._client._send(request, streamed=True)
         self._next = self.position if response.status == 206 else 0
         self._end = self._next + int(response.headers["content-length"])
@@ -109,13 +115,17 @@ class Download:
 
 
 class Upload:
-    """Sends what is written as one request, which changes nothing unless it is completed."""
+    """Collects what is written, in memory and then in a temporary file, and sends it in one request.
+
+    A request that stayed open meanwhile could not be retried, and the node would end it if the
+    program paused for a minute.
+    """
 
     def __init__(self, path: str, send: Callable[[bytes | _sync_io.Source], Written]) -> None:
         self.path, self._send = path, send
         self.position = 0
         self._buffer = bytearray()
-        self._pipe: _sync_io.Pipe | None = None
+        self._file: IO[bytes] | None = None
         self._aborted = False
         self._process = os.getpid()
 
@@ -125,10 +135,8 @@ class Upload:
         try:
             for start in range(0, len(data), PIECE_BYTES):
                 self._buffer += data[start : start + PIECE_BYTES]
-                if len(self._buffer) > (PIECE_BYTES if self._pipe else _BUFFERED_BYTES_MAX):
-                    self._pipe = self._pipe or _sync_io.Pipe(self._send)
-                    self._pipe.put(bytes(self._buffer))
-                    self._buffer.clear()
+                if len(self._buffer) > _BUFFERED_BYTES_MAX:
+                    self._spill()
         except BaseException:
             self.abort()
             raise
@@ -138,19 +146,26 @@ class Upload:
     def commit(self) -> Written:
         self._check()
         try:
-            if self._pipe is None:
+            if self._file is None:
                 return self._send(bytes(self._buffer))
-            if self._buffer:
-                self._pipe.put(bytes(self._buffer))
-            return self._pipe.finish()
+            self._spill()
+            self._file.seek(0)
+            return self._send(self._file)
         finally:
             self.abort()
 
     def abort(self) -> None:
         self._aborted = True
         self._buffer.clear()
-        if self._pipe:
-            self._pipe.abort()
+        if self._file:
+            self._file.close()
+
+    def _spill(self) -> None:
+        self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
+        data, self._buffer = self._buffer, bytearray()
+        _sync_io.run_blocking(self._file.write, data)
+        # A forked process would write buffered bytes a second time.
+        self._file.flush()
 
     def _check(self) -> None:
         if self._process != os.getpid():
