@@ -119,6 +119,13 @@ fn each_program_gets_a_working_entry_that_is_confined_and_holds_no_secret() {
     }
     install(&cli, &["vscode", "--file", ".mcp.json"]);
     assert!(read(&cli.folder().join(".mcp.json")).contains("mcpServers"));
+
+    cli.ok(["zones", "create", "corp"]);
+    let key = read(&install(
+        &cli,
+        &["claude", "/zone:corp/a", "--name", "corp"],
+    ));
+    assert!(node.cli_with(key.trim()).ok(["status"]).contains("corp"));
 }
 
 #[test]
@@ -134,7 +141,10 @@ fn the_rest_of_the_file_is_preserved_and_repeating_leaves_one_key() {
     for (program, before, after) in LAYOUTS {
         fs::write(&file, before).unwrap();
         for profile in ["files", "memory"] {
-            install(&cli, &[program, "--file", "link", "--profile", profile]);
+            install(
+                &cli,
+                &[program, "/a", "--file", "link", "--profile", profile],
+            );
             let key_file = key_file.to_str().unwrap();
             let args = [
                 "mcp",
@@ -144,6 +154,7 @@ fn the_rest_of_the_file_is_preserved_and_repeating_leaves_one_key() {
                 node.url(),
                 "--key-file",
                 key_file,
+                "--zone=",
             ];
             let after = after.replace("ARGS", &format!("{args:?}"));
             assert_eq!(
@@ -154,7 +165,10 @@ fn the_rest_of_the_file_is_preserved_and_repeating_leaves_one_key() {
     }
     let customised = read(&file).replace("{ command", "{ enabled = false, command");
     fs::write(&file, &customised).unwrap();
-    install(&cli, &["codex", "--file", "link", "--profile", "memory"]);
+    install(
+        &cli,
+        &["codex", "/a", "--file", "link", "--profile", "memory"],
+    );
     assert_eq!(read(&file), customised);
     assert!(link.is_symlink());
     assert_eq!(mode(&file), 0o640);
@@ -190,7 +204,8 @@ fn a_user_delegates_no_more_than_their_own_rights() {
     let node = home.start();
     let admin = node.cli();
     admin.ok(["mkdir", "/team"]);
-    let key = admin.ok("keys create ann --rights read-write --prefix /team".split(' '));
+    let key =
+        admin.ok("keys create ann --rights read-write --prefix /team --expires 1d".split(' '));
     let cli = node.cli_with(key.trim());
     cli.fails(["mcp", "install", "claude", "/"]);
     cli.fails(["mcp", "install", "claude", "/team/typo", "--read-only"]);
@@ -202,6 +217,10 @@ fn a_user_delegates_no_more_than_their_own_rights() {
     writer.fails(["whoami"]);
     let message = cli.fails(["mcp", "install", "claude", "--key", key.trim()]);
     assert!(message.contains("your own key"), "{message}");
+    let message = cli.fails(["mcp", "install", "claude"]);
+    assert!(message.contains("name its directory"), "{message}");
+    let output = cli.run(["mcp", "install", "codex"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("expires with yours"));
     let reader = node.cli_with(key.trim());
     assert_eq!(reader.ok(["cat", "/team/claude/a"]), "text");
     reader.fails(["rm", "/team/claude/a"]);

@@ -96,6 +96,14 @@ def test_a_conflict_needs_another_read(backend, root):
     assert not backend.write("/a", "again").error
 
 
+def test_deleting_does_not_bypass_a_refusal(backend, root):
+    backend.write("/d/a", "mine")
+    for name in ("d/a", "b"):
+        (root / name).write_text("theirs")
+    assert "a: the file" in backend.delete("/d").error
+    assert backend.write("/b", "mine").error and backend.delete("/b").error
+
+
 def test_concurrent_edits_all_apply_and_keep_line_endings(backend, root):
     (root / "a").write_bytes(b"a\r\nb\r\nc\r\nd\r\n")
     with ThreadPoolExecutor(4) as pool:
@@ -107,7 +115,8 @@ def test_concurrent_edits_all_apply_and_keep_line_endings(backend, root):
 
 
 def test_searches_transfers_and_bad_paths(nx, root):
-    backend = NexusBackend(nx, root / "new")
+    nx.symlink(str(root), root / "link")
+    backend = NexusBackend(nx, root / "link/new")
     assert backend.ls("/").entries == backend.glob("*").matches == backend.grep("x").matches == []
     files = [("/d/a.py", b"a.*\nab\na.*\n"), ("/.b.py", b"a.*"), ("/c.bin", b"\xff\0"), ("/e.pdf", b"%PDF")]
     for uploader in (backend, NexusBackend(nx, root / "new")):

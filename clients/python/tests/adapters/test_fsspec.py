@@ -1,5 +1,6 @@
 """fsspec's own suite, the guarantees that it does not cover, and the libraries that use `nexus://`."""
 
+import asyncio
 import pickle
 import posixpath
 import random
@@ -135,7 +136,12 @@ def test_moves_keep_history_and_links_are_not_walked(fs, nx, root):
     assert [fs.info(f"{root}/c/{name}/x")["version"] for name in "ab"] == [2, 2]
     nx.symlink(str(root), root / "a/cycle")
     nx.symlink("../c/a/x", root / "a/file")
-    assert [info["type"] for info in fs.ls(f"{root}/a")] == ["other", "file"]
+    nx.symlink("loop", root / "a/loop")
+    assert fs.glob(f"{root}/a/cycle/c/**/x") == [f"{root}/a/cycle/c/{name}/x" for name in "ab"]
+    assert not fs.exists(f"{root}/a/loop")
+    with pytest.raises(ValueError, match="same name"):
+        fs.mv(fs.find(f"{root}/c"), f"{root}/b/")
+    assert [info["type"] for info in fs.ls(f"{root}/a")] == ["other", "file", "other"]
     fs.rm(f"{root}/a", recursive=True)
     assert fs.find(root) == [f"{root}/c/a/x", f"{root}/c/b/x"]
 
@@ -157,6 +163,16 @@ def test_a_confined_key_works_in_a_session_that_can_be_undone(fs, nx, root):
     fs.makedirs("nexus://", exist_ok=True)
     nx.undo(session=root.name)
     assert fs.ls(root) == []
+
+
+def test_a_streamed_file_belongs_to_the_session_of_an_asynchronous_client(node, nx, root):
+    async def write():
+        async with node.async_client() as client, client.session(root.name):
+            with fsspec.open(f"nexus:/{root}/a", "wb", client=client) as file:
+                file.write(LARGE)
+
+    asyncio.run(write())
+    assert len(list(nx.history(root / "a", session=root.name))) == 1
 
 
 def test_the_past_can_be_copied_but_not_changed(fs, nx, root):

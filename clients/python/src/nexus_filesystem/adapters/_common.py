@@ -1,14 +1,15 @@
 """What the adapters share: a blocking client, a bounded memory, and paths."""
 
+import posixpath
 import threading
 from collections import OrderedDict
-from collections.abc import Callable, Hashable, Iterator
-from contextlib import suppress
-from typing import Generic, TypeVar
+from collections.abc import Callable, Generator, Hashable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, Generic, Self, TypeVar
 
 from .. import AsyncNexus, Nexus, Point
 from .._generated.transport import Transport
-from ..errors import InvalidArgumentError, NotDirectoryError, NotFoundError, PermissionDeniedError
+from ..errors import InvalidArgumentError, NexusError, NotDirectoryError, NotFoundError, PermissionDeniedError
 from ..models import Stat
 
 T = TypeVar("T")
@@ -35,12 +36,20 @@ class Recent(Generic[T]):
             if len(self._values) > _REMEMBERED_FILES:
                 self._values.popitem(last=False)
 
-    def take(self, top: str) -> dict[str, T]:
-        """Removes and returns the values at and below a path."""
+    def within(self, top: str) -> dict[str, T]:
+        """Returns the values at and below a path."""
         own = self._conversation()
         with self._lock:
-            paths = [path for owner, path in self._values if owner == own and f"{path}/".startswith(f"{top}/")]
-            return {path: self._values.pop((own, path)) for path in paths}
+            items = self._values.items()
+            return {path: value for (owner, path), value in items if owner == own and f"{path}/".startswith(f"{top}/")}
+
+    def take(self, top: str) -> dict[str, T]:
+        """Like `within`, but also removes the values."""
+        found = self.within(top)
+        with self._lock:
+            for path in found:
+                self._values.pop((self._conversation(), path), None)
+        return found
 
 
 def blocking(client: Nexus | AsyncNexus) -> Nexus:
@@ -60,13 +69,30 @@ def entries(
     client: Nexus, path: str, at: Point | None = None, *, recursive: bool = False
 ) -> Iterator[tuple[str, Stat]]:
     """Lists a directory. A link to a file appears as that file; other links stay links, so no walk has a cycle."""
+    resolved = None
     for entry in client.scandir(path, at=at, recursive=recursive, details=True):
+        resolved = resolved or posixpath.dirname(entry.path)
         stat = entry.stat or client.stat(entry.path, at=at, no_follow=True)
         if stat.kind == "symlink":
-            with suppress(NotFoundError, NotDirectoryError, PermissionDeniedError, InvalidArgumentError):
+            with suppress(PermissionDeniedError, InvalidArgumentError), unless_missing():
                 target = client.stat(entry.path, at=at)
                 stat = target if target.kind == "file" else stat
-        yield entry.path, stat
+        yield rebased(entry.path, resolved, path), stat
+
+
+def rebased(path: str, old: str, new: str) -> str:
+    """Replaces the start of a path. The node reports paths with their symbolic links resolved."""
+    return posixpath.join(new, path.removeprefix(old).lstrip("/"))
+
+
+@contextmanager
+def unless_missing() -> Generator[None]:
+    """Suppresses the errors of a path that leads nowhere."""
+    try:
+        yield
+    except NexusError as error:
+        if not isinstance(error, NotFoundError | NotDirectoryError) and "loop" not in error.context:
+            raise
 
 
 class _Blocking(Nexus):
@@ -75,8 +101,14 @@ class _Blocking(Nexus):
     def __init__(self, source: AsyncNexus) -> None:
         vars(self).update(vars(source))
         self._transport = Transport(source._transport.config)
-        self._source = source
+        self._source: AsyncNexus | None = source
+        self._session = None
 
     @property
     def session_name(self) -> str | None:
-        return self._source.session_name
+        return super().session_name or (self._source.session_name if self._source else None)
+
+    def with_options(self, **options: Any) -> Self:
+        client = super().with_options(**options)
+        client._source = None
+        return client

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import io
+import os
 import posixpath
 import tempfile
 import uuid
+import weakref
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fsspec.spec import AbstractBufferedFile
@@ -23,7 +26,6 @@ if TYPE_CHECKING:
 
 # The content that a transaction sends inside its batch. Further files are uploaded first.
 _INLINE_BYTES = 8 << 20
-_SPOOL_BYTES = 1 << 20
 _REPLACED = (ConflictError, NotFoundError, IsADirectoryError, NotADirectoryError, InvalidArgumentError)
 
 
@@ -68,18 +70,23 @@ class DeferredFile(io.BufferedIOBase):
 
     def __init__(self, client: Nexus, path: str, exclusive: bool) -> None:
         self._client, self.path, self.exclusive = client, path, exclusive
-        self.content = tempfile.SpooledTemporaryFile(_SPOOL_BYTES)  # noqa: SIM115
+        # A closed file holds neither memory nor a descriptor, so a transaction can have thousands.
+        descriptor, self.local_path = tempfile.mkstemp(prefix="nexus-transaction-")
+        self._content = os.fdopen(descriptor, "wb")
+        self.removal = weakref.finalize(self, os.unlink, self.local_path)
 
     def writable(self) -> bool:
         return True
 
     def tell(self) -> int:
-        return self.content.tell()
+        return self._content.tell()
 
     def write(self, data: ReadableBuffer) -> int:
-        if self.closed:
-            raise ValueError("write to closed file")
-        return self.content.write(data)
+        return self._content.write(data)
+
+    def close(self) -> None:
+        self._content.close()
+        super().close()
 
     def commit(self) -> None:
         _commit(self._client, [self])
@@ -87,7 +94,7 @@ class DeferredFile(io.BufferedIOBase):
 
     def discard(self) -> None:
         self.close()
-        self.content.close()
+        self.removal()
 
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
         if error_type:
@@ -119,18 +126,18 @@ def _commit(client: Nexus, files: Sequence[DeferredFile]) -> None:
         for file in files:
             if not file.closed:
                 raise InvalidArgumentError("close the file before the transaction ends", {"path": file.path})
-            if file.content.closed:
+            if not file.removal.alive:
                 continue
-            size = file.content.seek(0, io.SEEK_END)
-            file.content.seek(0)
+            size = os.path.getsize(file.local_path)
             if size <= room:
                 room -= size
-                step: WriteStepParam = {"op": "write", "path": file.path, "content": file.content.read()}
+                step: WriteStepParam = {"op": "write", "path": file.path, "content": Path(file.local_path).read_bytes()}
                 steps.append({**step, "parents": True, "if_none_match": "*" if file.exclusive else None})
                 continue
             staged = posixpath.join(posixpath.dirname(file.path), f".nexus-transaction-{uuid.uuid4().hex}")
             on_failure.callback(_remove_staged, client, staged)
-            client.write(staged, file.content, parents=True)
+            with open(file.local_path, "rb") as content:
+                client.write(staged, content, parents=True)
             rename: RenameStepParam = {"op": "rename", "from": staged, "to": file.path}
             steps.append({**rename, "replace": "refuse" if file.exclusive else "allow"})
         if steps:

@@ -15,11 +15,11 @@ from ..errors import (
     NotFoundError,
 )
 from ..models import Written
-from ._common import Recent
+from ._common import Recent, unless_missing
 
 _READ_BYTES_MAX = 64 << 20
 _EDIT_ATTEMPTS = 64
-_CHANGED = "the file was changed after you read it; read it again, and then repeat your change"
+_CHANGED = "the file is unread, or was changed after you read it; read it, and then repeat your change"
 _UNREAD = "the file exists, and you have not read all of its current content; read it first, or edit a part of it"
 _ALL_LINES = -1
 
@@ -64,6 +64,8 @@ class Guard:
         except AlreadyExistsError:
             current, etag = self.fetch(path)
             if current != data:
+                # Otherwise, the model could delete the file unread and create it again.
+                self._seen.put(path, seen or _OUTDATED)
                 raise ConflictError(_UNREAD) from None
             self.shown(path, etag)
             return False
@@ -95,12 +97,15 @@ class Guard:
         raise ConflictError("other writers keep changing the file; try again later")
 
     def remove(self, path: str) -> None:
-        """Removes a tree, or a file unless it has changed since it was read."""
-        seen, etag = self._seen.get(path), None
-        if seen and (stat := self._client.stat(path, no_follow=True)).kind == "file":
-            if stat.etag != seen.etag:
-                raise ConflictError(_CHANGED)
-            etag = seen.etag
+        """Removes a file or a tree, unless a file that was read has changed since."""
+        etag = None
+        for file, seen in self._seen.within(path).items():
+            with unless_missing():
+                stat = self._client.stat(file, no_follow=True)
+                if stat.kind == "file" and stat.etag != seen.etag:
+                    raise ConflictError(_CHANGED if file == path else f"{file.removeprefix(f'{path}/')}: {_CHANGED}")
+                if stat.kind == "file" and file == path:
+                    etag = seen.etag
         self._client.remove(path, recursive=etag is None, if_match=etag)
         self._seen.take(path)
 

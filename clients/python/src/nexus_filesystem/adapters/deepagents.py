@@ -12,7 +12,7 @@ from langgraph.config import get_config
 from .. import AsyncNexus, Nexus, PathArg
 from ..errors import InvalidArgumentError, IsDirectoryError, NexusError, NotFoundError, PermissionDeniedError
 from ..models import Stat
-from ._common import below, blocking, entries
+from ._common import below, blocking, entries, rebased
 from ._guard import Guard, as_text, describe, with_line_ends_of
 
 _FAILURES = (NexusError, ValueError)
@@ -109,12 +109,14 @@ class NexusBackend(protocol.BackendProtocol):
         try:
             top, is_wanted = below(self._root, path or "/"), utils.compile_grep_include_glob(glob) if glob else None
             with self._new_root_is_empty(top), closing(self._client.grep(pattern, path=top, literal=True)) as found:
+                resolved = self._resolved_directory(top)
                 for match in found:
-                    if match.binary or (is_wanted and not is_wanted(_relative(match.path, top))):
+                    file = rebased(match.path, resolved, top) if resolved else top
+                    if match.binary or (is_wanted and not is_wanted(_relative(file, top))):
                         continue
                     if len(matches) == max_count:
                         return protocol.GrepResult(matches=matches, truncated=True)
-                    matches.append({"path": self._shown(match.path), "line": match.line, "text": match.content})
+                    matches.append({"path": self._shown(file), "line": match.line, "text": match.content})
         except _FAILURES as error:
             return protocol.GrepResult(f"Cannot search '{path or '/'}': {describe(error)}", matches or None)
         return protocol.GrepResult(matches=matches)
@@ -152,6 +154,13 @@ class NexusBackend(protocol.BackendProtocol):
         top = below(self._root, path)
         with self._new_root_is_empty(top):
             yield from entries(self._client, top, recursive=recursive)
+
+    def _resolved_directory(self, path: str) -> str | None:
+        try:
+            first = self._client.list_directory(path, limit=1).entries
+        except NotADirectoryError:
+            return None
+        return posixpath.dirname(first[0].path) if first else path
 
     def _new_root_is_empty(self, path: str) -> AbstractContextManager[None]:
         """The first write creates the root."""

@@ -3,34 +3,40 @@
 from __future__ import annotations
 
 import hashlib
+import io
 import os
 import posixpath
 import re
+import shutil
 from collections.abc import Iterator
-from contextlib import suppress
 from datetime import datetime
 from glob import has_magic
 from pathlib import PurePosixPath
-from typing import Any, cast
+from typing import Any, BinaryIO, cast
+from weakref import WeakValueDictionary
 
 from fsspec.callbacks import DEFAULT_CALLBACK
-from fsspec.spec import AbstractFileSystem, _Cached, make_instance
+from fsspec.spec import AbstractFileSystem, _Cached
 
 from .. import AsyncNexus, Nexus, Point, errors
 from .._codec import to_text
 from ..models import RenameStepParam, Stat
-from ._common import blocking, entries
+from ._common import blocking, entries, rebased, unless_missing
 from ._fsspec_files import AtomicTransaction, DeferredFile, Opened, VersionFile
 
 Info = dict[str, Any]
 
 _IN_THE_PAST = re.compile(r"/\.nexus/at/([^/]+)")
-_MISSING = (FileNotFoundError, NotADirectoryError)
 _WRITE_MODES = {"overwrite": "wb", "create": "xb", "append": "ab"}
 
 
 class _Instances(_Cached):
     """fsspec shares the instances whose arguments print alike, but these may have different keys."""
+
+    def __init__(cls, *args: Any) -> None:
+        super().__init__(*args)
+        # An instance that nobody uses must not keep its client, or an outdated profile, for ever.
+        cls._cache: WeakValueDictionary[str, Any] = WeakValueDictionary()
 
     def __call__(cls, *args: Any, **options: Any) -> Any:
         variables = sorted(item for item in os.environ.items() if item[0].startswith("NEXUS_"))
@@ -66,11 +72,6 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         self.client = blocking(client) if client else Nexus(**options)
         self.at = at
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        # Every copy has a new client, which would stay in the cache of instances for ever.
-        uncached = {"skip_instance_cache": True} if self.storage_options.get("client") else {}
-        return make_instance, (type(self), (), self.storage_options | uncached)
-
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
         return [_name(one) for one in path] if isinstance(path, list) else _name(path)
@@ -97,7 +98,7 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         if maxdepth is not None and maxdepth < 1:
             raise errors.InvalidArgumentError("maxdepth must be at least 1")
         found = []
-        with suppress(*_MISSING):
+        with unless_missing():
             found.append(self.info(path))
         if found and found[0]["type"] == "directory":
             found.extend(self._list(path, maxdepth))
@@ -145,8 +146,7 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             os.makedirs(lpath, exist_ok=True)
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
-        with self.open(path, _write_mode(mode), **options) as file:
-            file.write(value)
+        self._write(path, io.BytesIO(value), mode, **options)
 
     def put_file(
         self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **options: Any
@@ -155,9 +155,9 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             self.makedirs(rpath, exist_ok=True)
             return
         callback.set_size(os.path.getsize(lpath))
-        with open(lpath, "rb") as source, self.open(rpath, _write_mode(mode), **options) as target:
-            while piece := source.read(self.blocksize):
-                callback.relative_update(target.write(piece))
+        with open(lpath, "rb") as source:
+            self._write(rpath, source, mode, **options)
+            callback.relative_update(source.tell())
 
     def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
         if truncate or not self.exists(path):
@@ -184,7 +184,8 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             moves = list(zip(path1, path2, strict=True))
         elif isinstance(path1, list) or has_magic(_name(path1)):
             sources = [path for path in self.expand_path(path1) if recursive or not self.isdir(path)]
-            moves = _into(_topmost(sources), path2)
+            tops = _topmost(sources)
+            moves = [_into([top], path2)[0] for top in tops] if isinstance(path1, list) else _into(tops, path2)
         elif _name(path1) == _name(path2) or not (str(path2).endswith("/") or self.isdir(path2)):
             moves = [(path1, path2)]
         else:
@@ -199,6 +200,8 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             }
             for old, new in moves
         ]
+        if len({step["to"] for step in steps}) < len(steps):
+            raise errors.InvalidArgumentError("several files would get the same name; give a list of destinations")
         if steps:
             self.client.batch(steps)
 
@@ -248,6 +251,17 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             raise errors.UnsupportedError("a transaction cannot append or use `if_match`; do that outside it")
         return DeferredFile(self.client, path, exclusive=mode == "xb")
 
+    def _write(self, name: str, source: BinaryIO, mode: str, if_match: str | None = None, **options: Any) -> None:
+        if self._intrans or options or _write_mode(mode) == "ab":
+            with self.open(name, _write_mode(mode), if_match=if_match, **options) as target:
+                shutil.copyfileobj(source, target)
+        else:
+            # Unlike an open file, this can be retried whatever its size.
+            content = source.getvalue() if isinstance(source, io.BytesIO) else source
+            self.client.write(
+                self._writable(name), content, if_match=if_match, exclusive=mode == "create", parents=True
+            )
+
     def _version(self, name: str, if_match: str | None) -> Opened:
         path, at = self._locate(name)
         revision = self.client.revision().revision
@@ -286,15 +300,14 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             raise
 
     def _kind(self, name: str) -> str | None:
-        try:
+        with unless_missing():
             return self._stat(name).kind
-        except _MISSING:
-            return None
+        return None
 
     def _list(self, name: str, levels: int | None) -> Iterator[Info]:
         top, at = self._locate(name)
         for path, stat in entries(self.client, top, at, recursive=levels is None):
-            info = _info(posixpath.join(_name(name), path.removeprefix(top).lstrip("/")), stat)
+            info = _info(rebased(path, top, _name(name)), stat)
             yield info
             if levels and levels > 1 and stat.kind == "directory":
                 yield from self._list(info["name"], levels - 1)

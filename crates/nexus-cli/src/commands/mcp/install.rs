@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use nexus_api::{CreateKey, Delegate, Identity, MakeDirectory, NewKey, ask};
-use nexus_client::{At, Client, Error, PrincipalKind, Result, Rights, Trust};
+use nexus_client::{At, Client, Error, Kind, PrincipalKind, Result, Rights, Timestamp, Trust};
 use serde_json::json;
 
 use crate::app::App;
@@ -29,8 +29,8 @@ const KEYS: &str = "mcp-keys";
 #[derive(Args, Debug)]
 #[command(after_help = "\
 The key is limited to one directory. It is stored in ~/.config/nexus/mcp-keys, so the program's
-configuration holds no secret. Unless you are an administrator, the key is delegated from yours, and
-ends when yours does. Repeating the command replaces the key and revokes the previous one.
+configuration holds no secret. The key is delegated from yours, and ends when yours does. Repeating
+the command replaces the key and revokes the previous one.
 
 Examples:
   nexus mcp install claude /project
@@ -83,7 +83,14 @@ impl Install {
                 "the agent's key cannot replace itself; run this command with your own key",
             ));
         }
-        let made = self.create_key(app, &who).await?;
+        if self.path.is_none() && key_file.exists() {
+            return Err(Error::invalid(
+                "this server was installed before; to replace its key, name its directory, and \
+                 repeat options such as --read-only",
+            ));
+        }
+        let until = app.moment(&self.expires).await?;
+        let made = self.create_key(&client, &who, until).await?;
         let mut previous = None;
         // The lock on the key folder also serialises concurrent installations into one file.
         let saved = user_files::change(&key_name, |key_file| {
@@ -97,6 +104,13 @@ impl Install {
         }
         if let Some(previous) = previous {
             revoke(&client, &previous).await;
+        }
+        if let Some(end) = made.key.expires.filter(|end| *end < until) {
+            warn(&format!(
+                "the agent's key expires with yours, at {}; to keep it for longer, repeat this \
+                 command with a key from `nexus keys create`",
+                app.out.style().time(end)
+            ));
         }
         self.show(app, &made, &file, &entry)
     }
@@ -117,6 +131,8 @@ impl Install {
             &key_file,
         ];
         let mut args = Vec::from(args.map(str::to_owned));
+        // An inherited NEXUS_ZONE would override the zone of the URL and the key.
+        args.push("--zone=".to_owned());
         if let Trust::Pinned(fingerprint) = app.trust().await? {
             args.extend(["--fingerprint".to_owned(), fingerprint.to_string()]);
         }
@@ -128,8 +144,12 @@ impl Install {
         })
     }
 
-    async fn create_key(&self, app: &mut App, who: &Identity) -> Result<NewKey> {
-        let (client, until) = (app.client().await?, app.moment(&self.expires).await?);
+    async fn create_key(
+        &self,
+        client: &Client,
+        who: &Identity,
+        until: Timestamp,
+    ) -> Result<NewKey> {
         let agent = self.program.name();
         let path = match &self.path {
             Some(path) => path.to_string(),
@@ -150,14 +170,17 @@ impl Install {
             });
             client.call(create).await?;
         }
-        if who.rights != Rights::Admin {
-            let delegate = ask!(Delegate {
-                agent,
-                rights,
-                path,
-                until
-            });
-            return client.call(delegate).await;
+        let delegate = ask!(Delegate {
+            agent: agent.clone(),
+            rights,
+            path: path.clone(),
+            until
+        });
+        match client.call(delegate).await {
+            // In other zones, the root zone's administrators have no key to delegate from.
+            Err(error) if error.kind() == Kind::PermissionDenied && who.rights == Rights::Admin => {
+            }
+            delegated => return delegated,
         }
         let create = ask!(CreateKey {
             name: agent.clone(),
