@@ -13,15 +13,12 @@ use s3s::service::S3ServiceBuilder;
 use s3s::{HttpResponse, S3Error, S3Result, s3_error};
 
 use crate::operations::{Operations, cors_headers, finish};
-use access::{Access, FORM_BYTES_MAX, XML_BYTES_MAX, buckets};
-use bodies::Fault;
+use access::{Access, XML_BYTES_MAX, buckets};
+use bodies::{FORM_BYTES_MAX, FORM_FIELDS_BYTES_MAX, Fault};
 
 mod access;
 mod bodies;
 mod signatures;
-
-/// The maximum size of a form's fields, which are read before its signature can be verified.
-const FORM_FIELDS_BYTES_MAX: usize = 64 << 10;
 
 static CONFIG: LazyLock<Arc<StaticConfigProvider>> = LazyLock::new(|| {
     let mut config = S3Config::default();
@@ -48,8 +45,8 @@ pub fn respond(
             Ok(cors) if is_preflight => (HttpResponse::default(), cors),
             Err(error) if is_preflight => (error_response(error), HeaderMap::new()),
             cors => {
-                let access = Access::new(call, &head);
-                let response = serve(&access, Request::from_parts(head, body)).await;
+                let access = Access::new(Arc::clone(&call), &head);
+                let response = serve(call, &access, Request::from_parts(head, body)).await;
                 let response = response.unwrap_or_else(error_response);
                 access.report_refusal(&response);
                 (response, cors.unwrap_or_default())
@@ -60,11 +57,15 @@ pub fn respond(
     })
 }
 
-async fn serve(access: &Access, request: Request<Body>) -> S3Result<HttpResponse> {
+async fn serve(
+    call: Arc<dyn S3Call>,
+    access: &Access,
+    request: Request<Body>,
+) -> S3Result<HttpResponse> {
     let (mut head, body) = request.into_parts();
-    signatures::check(&mut head, access.now())?;
+    signatures::check(&mut head, call.now())?;
     let fault = Fault::default();
-    let body = bodies::bounded(&head, body, &fault);
+    let body = bodies::bounded(&head, body, call, &fault);
     // `s3s` passes no request to its hooks, so each request has a service of its own.
     let mut service = S3ServiceBuilder::new(Operations);
     service.set_config(Arc::<StaticConfigProvider>::clone(&CONFIG));

@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use axum::body::{Body, HttpBody};
 use axum::extract::{Extension, Request};
 use axum::response::Response;
-use futures::{FutureExt, TryFutureExt};
 use http::header::{CONTENT_SECURITY_POLICY, VARY, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
@@ -17,6 +16,7 @@ use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher, ZoneClient};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_resources::memory::Reservation;
 use nexus_service_api::Context;
+use nexus_types::objects::DeletedObjects;
 use parking_lot::Mutex;
 
 use crate::observe::observe;
@@ -132,6 +132,8 @@ impl S3Call for Call {
     }
 
     async fn reserve(&self, bytes: u64) -> Result<()> {
+        // Requests that each wait while they hold a part could block one another.
+        *self.reserved.lock() = Reservation::default();
         let reserved = self.shared.common.buffers.reserve_incoming(bytes).await?;
         *self.reserved.lock() = reserved;
         Ok(())
@@ -147,10 +149,20 @@ struct Reporting(Shared);
 
 impl Dispatcher for Reporting {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
-        self.0
-            .dispatcher
-            .dispatch(caller, request)
-            .inspect_err(protocol::log)
-            .boxed()
+        Box::pin(async move {
+            let mut answer = self
+                .0
+                .dispatcher
+                .dispatch(caller, request)
+                .await
+                .inspect_err(protocol::log)?;
+            if let Some(DeletedObjects(results)) = answer.get_mut() {
+                results
+                    .iter()
+                    .filter_map(|it| it.as_ref().err())
+                    .for_each(protocol::log);
+            }
+            Ok(answer)
+        })
     }
 }

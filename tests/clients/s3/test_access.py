@@ -19,7 +19,7 @@ def test_a_credential_has_the_rights_and_prefix_of_its_key(node, s3, bucket):
     assert read(reader, bucket, "outside") == b"a"
     with refused("AccessDenied"):
         reader.delete_object(Bucket=bucket, Key="outside")
-    assert "user:reader" in node.nexus("refusals")
+    until(lambda: "user:reader" in node.nexus("refusals"))
     agent = node.s3(node.credential(key=node.nexus("delegate", "fixer", "write", f"/{bucket}/own")))
     agent.put_object(Bucket=bucket, Key="own/b", Body=b"b")
     assert "agent:fixer~" in node.nexus("log", f"/{bucket}/own/b")
@@ -30,7 +30,8 @@ def test_a_credential_has_the_rights_and_prefix_of_its_key(node, s3, bucket):
 
 def test_a_credential_ends_by_itself_or_with_its_key(node, bucket):
     key = new_key(node, "ann")
-    first, second, brief = (node.credential(*options, key=key) for options in [(), (), ("--expires", "3s")])
+    first, second = node.credential(key=key), node.credential(key=key)
+    brief = until(lambda: node.credential("--expires", "3s", key=key))
     delegated = node.credential(key=node.nexus("delegate", "helper", "read", "/", key=key))
 
     def answers(*credentials):
@@ -180,12 +181,12 @@ def test_no_operation_reveals_or_changes_a_private_directory(node, s3, bucket):
             ("create_multipart_upload", known),
             ("put_object", known),
             ("delete_object_tagging", known),
-            ("delete_bucket_tagging", {"Bucket": "closed"}),
             ("delete_bucket", {"Bucket": name}),
         ]:
             answer = attempt(eve, operation, parameters)
             assert '"Error"' in answer and MARKER not in answer, (operation, parameters)
         for operation, parameters in [
+            ("delete_bucket_tagging", {"Bucket": "closed"}),
             ("delete_object", known),
             ("delete_object", old),
             ("delete_objects", {"Bucket": name, "Delete": {"Objects": [{"Key": known["Key"]}]}}),

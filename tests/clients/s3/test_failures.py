@@ -4,7 +4,7 @@ import json
 import random
 import re
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from http.client import HTTPConnection
 
 from harness import MIB, TIMEOUT, Node, code, keys, read, refused, run, until
@@ -64,8 +64,11 @@ def test_revocation_ends_an_upload(node, s3, bucket):
     credential = node.credential()
     connection = send_half(node, credential, f"/{bucket}/a")
     node.nexus("keys", "revoke", credential["key_id"])
-    connection.send(PART)
-    assert (connection.getresponse().status, keys(s3, bucket)) == (403, [])
+    # The node may refuse the request, and close the connection, before the rest is sent.
+    with suppress(ConnectionError):
+        connection.send(PART)
+        assert connection.getresponse().status == 403
+    assert keys(s3, bucket) == []
 
 
 def start_cluster(folder, stack):

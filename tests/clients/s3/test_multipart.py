@@ -79,12 +79,11 @@ def test_abandoned_parts_expire(tmp_path):
         assert stored_parts(node, upload)
         node.kill()
         # The next part shortens the upload's life.
-        node.options = ("--set", "uploads.expire_after=1s")
+        node.options = ("--set", "uploads.expire_after=1s", "--set", "retention.every=1s")
         node.start()
         s3 = node.s3(credential)
         send(s3, upload, 2, b"b")
         until(lambda: "Uploads" not in s3.list_multipart_uploads(Bucket="left"))
         with refused("NoSuchUpload"):
             s3.list_parts(**upload)
-        node.nexus("retention", "run")
         until(lambda: not stored_parts(node, upload))

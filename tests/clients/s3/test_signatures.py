@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 from botocore import UNSIGNED
-from harness import MIB, code, keys, read, refused
+from harness import MIB, Node, code, keys, read, refused, until
 
 WEEK = 7 * 24 * 3600
 
@@ -37,7 +37,7 @@ def test_wrong_and_missing_credentials_are_refused_and_audited(node, credential,
             client.put_object(Bucket=bucket, Key="a", Body=b"a")
     assert code(node.send("POST", f"/{bucket}", data={"key": "a"}, files={"file": b"a"})) == "AccessDenied"
     assert keys(s3, bucket) == []
-    assert "SignatureDoesNotMatch" in node.nexus("refusals")
+    until(lambda: "SignatureDoesNotMatch" in node.nexus("refusals"))
 
 
 def test_a_request_cannot_be_replayed_later_or_elsewhere(node, credential, bucket):
@@ -73,7 +73,9 @@ def test_nothing_can_be_added_to_a_presigned_url(node, presigner, s3, bucket):
 
 def test_parameters_that_stand_for_headers_apply(node, s3, bucket):
     where = {"Bucket": bucket, "Key": "a"}
-    node.send("PUT", s3.generate_presigned_url("put_object", where | {"Metadata": {"by": "ann b"}})).raise_for_status()
+    url = s3.generate_presigned_url("put_object", where | {"Metadata": {"by": "ann b"}})
+    assert code(node.send("PUT", url)) == 200
+    assert code(node.send("PUT", url.replace("by=ann", "by=eve"), {"x-amz-meta-by": "ann b"})) == "AccessDenied"
     assert s3.head_object(**where)["Metadata"] == {"by": "ann b"}
 
 
@@ -152,3 +154,12 @@ def test_a_bucket_cannot_take_over_the_routes_of_the_node(node, s3):
     assert node.send("OPTIONS", "/health/page", preflight).status_code == 200
     assert "Access-Control-Allow-Origin" not in node.send("OPTIONS", "/api/v2/whoami", preflight).headers
     assert 'door="s3"' in node.send("GET", "/metrics").text
+
+
+def test_the_origins_of_the_node_are_allowed_for_all_buckets(tmp_path):
+    origin = {"Origin": "https://app.example"}
+    with Node(tmp_path, "--set", "cors.origins=https://app.example") as node:
+        preflight = node.send("OPTIONS", "/new", origin | {"Access-Control-Request-Method": "PUT"})
+        created = node.send("PUT", "/new", node.signed(node.credential(), "PUT", "/new", origin))
+        for answer in [preflight, created]:
+            assert answer.ok and answer.headers["Access-Control-Allow-Origin"] == origin["Origin"]

@@ -39,6 +39,9 @@ Examples:
         /// When the credential expires: a duration or a time
         #[arg(long, value_name = "WHEN")]
         expires: Option<String>,
+        /// The session under which its changes are logged
+        #[arg(long, value_name = "NAME")]
+        session: Option<String>,
     },
     /// List your credentials, without their secrets
     #[command(alias = "ls", after_help = "Examples:\n  nexus s3 list")]
@@ -60,7 +63,12 @@ enum Format {
 impl S3 {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let Action::Credentials { format, expires } = self.action else {
+        let Action::Credentials {
+            format,
+            expires,
+            session,
+        } = self.action
+        else {
             for key in client.call(ListDelegations::default()).await?.keys {
                 if key.name.starts_with(S3_CREDENTIAL_NAME) {
                     app.out.show_value(&key, |style| line(&key, style))?;
@@ -75,7 +83,7 @@ impl S3 {
         }
         let endpoint = endpoint(app.url())?;
         let expires = app.optional_moment(expires.as_deref()).await?;
-        let session = app.session().map(str::to_owned);
+        let session = session.or_else(|| app.session().map(str::to_owned));
         let made = client
             .call(ask!(CreateS3Credential { session, expires }))
             .await?;

@@ -9,18 +9,17 @@ use http::request::Parts;
 use http::{Extensions, HeaderMap, Method, StatusCode, Uri};
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::s3_gateway::S3Call;
-use nexus_kernel::{Error, Kind, Timestamp};
+use nexus_kernel::{Error, Kind};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::route::S3Route;
 use s3s::{Body, HttpResponse, S3Error, S3Request, S3Response, S3Result, s3_error};
 
-use super::bodies::{is_form, number};
+use super::bodies::{FORM_BYTES_MAX, is_form, number};
 use crate::operations::{self, Buckets};
 
-/// The maximum sizes of the bodies that `s3s` holds whole.
+/// The maximum size of an XML body, which `s3s` holds whole.
 pub(super) const XML_BYTES_MAX: u64 = 4 << 20;
-pub(super) const FORM_BYTES_MAX: u64 = 32 << 20;
 
 /// Returns the buckets of a zone, which are its top-level directories.
 pub(super) fn buckets(zone: ZoneClient) -> Buckets {
@@ -59,10 +58,6 @@ impl Access {
         }))
     }
 
-    pub(super) fn now(&self) -> Timestamp {
-        self.0.call.now()
-    }
-
     /// Adds a refused signature to the audit trail.
     pub(super) fn report_refusal(&self, response: &HttpResponse) {
         if response.status() == StatusCode::FORBIDDEN && !self.0.is_audited.load(Relaxed) {
@@ -95,14 +90,6 @@ impl Access {
             _ => operations::s3_error(error),
         }
     }
-
-    async fn reserve(&self, bytes: u64) -> S3Result {
-        self.0
-            .call
-            .reserve(bytes)
-            .await
-            .map_err(|error| self.refuse(error))
-    }
 }
 
 #[async_trait]
@@ -113,16 +100,11 @@ impl S3Auth for Access {
             .call
             .secret(access_key)
             .map_err(|error| self.refuse(error))?;
-        // This is the last hook that can wait before `s3s` reads the whole form.
-        if self.0.is_form {
-            let length = self.0.length.unwrap_or(FORM_BYTES_MAX);
-            if length > FORM_BYTES_MAX {
-                return Err(s3_error!(
-                    EntityTooLarge,
-                    "a form may have at most 32 MiB; upload to a presigned PUT URL"
-                ));
-            }
-            self.reserve(length).await?;
+        if self.0.is_form && self.0.length > Some(FORM_BYTES_MAX) {
+            return Err(s3_error!(
+                EntityTooLarge,
+                "a form may have at most 32 MiB; upload to a presigned PUT URL"
+            ));
         }
         self.0.has_secret.store(true, Relaxed);
         Ok(secret.into())
@@ -168,7 +150,11 @@ impl S3Access for Access {
                     "an XML body may have at most 4 MiB"
                 ));
             }
-            self.reserve(length).await?;
+            self.0
+                .call
+                .reserve(length)
+                .await
+                .map_err(|error| self.refuse(error))?;
             self.0.has_document.store(true, Relaxed);
         }
         context.extensions_mut().insert(buckets(zone));

@@ -7,14 +7,18 @@ use std::sync::{Arc, OnceLock};
 
 use async_stream::stream;
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use http::request::Parts;
 use http::{HeaderMap, Method, Version};
-use nexus_dispatch::s3_gateway::Body;
+use nexus_dispatch::s3_gateway::{Body, S3Call};
 use s3s::dto::StreamingBlob;
 use s3s::{S3Error, S3ErrorCode, S3Result};
 
+/// The maximum size of a form, which `s3s` holds whole.
+pub(super) const FORM_BYTES_MAX: u64 = 32 << 20;
+/// How much of a form is read before its signature is verified.
+pub(super) const FORM_FIELDS_BYTES_MAX: usize = 64 << 10;
 /// SDKs sign chunks of 64 to 128 KiB.
 const SIGNED_CHUNK_BYTES_MAX: u64 = 1 << 20;
 const LINE_BYTES_MAX: usize = 128;
@@ -30,6 +34,10 @@ const MALFORMED: Problem = (
 const WRONG_LENGTH: Problem = (
     S3ErrorCode::IncompleteBody,
     "the aws-chunked body lacks its final chunk, or does not match x-amz-decoded-content-length",
+);
+const NO_MEMORY: Problem = (
+    S3ErrorCode::SlowDown,
+    "the node has no free memory for this form; retry it",
 );
 const TOO_LARGE: Problem = (
     S3ErrorCode::EntityTooLarge,
@@ -52,7 +60,7 @@ impl Fault {
     }
 }
 
-pub(super) fn bounded(head: &Parts, body: Body, fault: &Fault) -> s3s::Body {
+pub(super) fn bounded(head: &Parts, body: Body, call: Arc<dyn S3Call>, fault: &Fault) -> s3s::Body {
     // `s3s` needs the length, even of a body that is absent.
     let is_announced = head.headers.contains_key(CONTENT_LENGTH)
         || head.headers.contains_key(TRANSFER_ENCODING)
@@ -65,7 +73,7 @@ pub(super) fn bounded(head: &Parts, body: Body, fault: &Fault) -> s3s::Body {
         s3s::Body::empty()
     };
     if is_form(head) {
-        return StreamingBlob::wrap(in_small_pieces(body)).into();
+        return StreamingBlob::wrap(in_small_pieces(body, call, fault.clone())).into();
     }
     let Some(kind) = streaming else {
         return body;
@@ -90,12 +98,34 @@ pub(super) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     headers.get(name)?.to_str().ok()?.parse().ok()
 }
 
-fn in_small_pieces(mut body: s3s::Body) -> impl Stream<Item = io::Result<Bytes>> + Send + Sync {
+/// Reserves memory as a form arrives, so that a stranger or a slow sender cannot hold much of it.
+fn in_small_pieces(
+    mut body: s3s::Body,
+    call: Arc<dyn S3Call>,
+    fault: Fault,
+) -> impl Stream<Item = io::Result<Bytes>> + Send + Sync {
+    let reserve = move |bytes: usize| {
+        let call = Arc::clone(&call);
+        // `s3s` needs a stream that is `Sync`, and a shared future is.
+        async move { call.reserve(FORM_BYTES_MAX.min(bytes as u64)).await.is_ok() }
+            .boxed()
+            .shared()
+    };
     stream! {
+        let (mut passed, mut covered) = (0, FORM_FIELDS_BYTES_MAX);
         while let Some(piece) = body.next().await {
             match piece {
                 Ok(mut piece) => while !piece.is_empty() {
-                    yield Ok(piece.split_to(piece.len().min(FORM_PIECE_BYTES)));
+                    if passed > covered {
+                        covered *= 2;
+                        if !reserve(covered).await {
+                            yield Err(fault.set(NO_MEMORY));
+                            return;
+                        }
+                    }
+                    let length = piece.len().min(FORM_PIECE_BYTES);
+                    passed += length;
+                    yield Ok(piece.split_to(length));
                 },
                 Err(error) => yield Err(io::Error::other(error)),
             }

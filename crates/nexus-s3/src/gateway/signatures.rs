@@ -229,7 +229,13 @@ fn copy_to_headers(query: &Query<'_>, headers: &mut HeaderMap) -> S3Result {
                 name.escape_debug()
             ));
         };
-        headers.entry(name).or_insert(value);
+        // Version 2 signs only the header, so the parameter must not say anything else.
+        if *headers.entry(&name).or_insert_with(|| value.clone()) != value {
+            return Err(s3_error!(
+                AccessDenied,
+                "the parameter {name} differs from the header of that name"
+            ));
+        }
     }
     Ok(())
 }
