@@ -59,9 +59,7 @@ impl Cost {
             DiffTrees,
             FindDuplicates,
             MeasureStorage
-        ) {
-            Self::Plan(PLAN_BYTES)
-        } else if request
+        ) || request
             .get()
             .is_some_and(|it: &InBucket<DeleteObjects>| it.request.0.len() > LIGHT_BATCH_STEPS_MAX)
         {

@@ -34,6 +34,7 @@
 
 mod admin;
 mod archive;
+mod buckets;
 mod call;
 mod changes;
 mod compare;

@@ -14,7 +14,7 @@ import { test } from "./support/test.js";
 const PASSWORD = "a long password";
 // The TypeScript client requires TLS on any other address.
 const node = await new Node().start({}, "127.0.0.1");
-await node.write({ "/work/docs/plan": "the plan", "/private/pay": "the salaries" });
+await node.write({ "/team/docs/plan": "the plan", "/private/pay": "the salaries" });
 node.cli("users add ann");
 await node.call("PUT", "users/ann/password", { password: PASSWORD });
 node.cli("zone create lab");
@@ -56,11 +56,11 @@ test("the TypeScript client connects, keeps its reads across a refresh, and is r
   await page.see("Helpful Writer");
   await page.field("Access").selectOption("Read and write");
   await page.field("Expires").selectOption("In a year");
-  await page.submit("Allow", { Folder: "/work/d" }, page);
+  await page.submit("Allow", { Folder: "/team/d" }, page);
   await page.see("There is no such folder");
-  await page.locator('option[value="/work/docs"]').waitFor({ state: "attached" });
+  await page.locator('option[value="/team/docs"]').waitFor({ state: "attached" });
   await assertAccessible(page);
-  await page.submit("Allow", { Folder: "/work/docs" }, page);
+  await page.submit("Allow", { Folder: "/team/docs" }, page);
   await transport().finishAuth(await returned(page));
   assert.ok(Date.parse((await node.call("GET", "delegations")).keys[0].expires) > Date.now() + 300 * 86_400_000);
 
@@ -75,7 +75,7 @@ test("the TypeScript client connects, keeps its reads across a refresh, and is r
     assert.ok(outside.every((it) => it.isError));
     assert.notEqual(saved.tokens.refresh_token, before.refresh_token);
     await call("write", { path: "plan", content: "a better plan" });
-    assert.equal(await node.read("/work/docs/plan"), "a better plan");
+    assert.equal(await node.read("/team/docs/plan"), "a better plan");
 
     await page.goto(`${node.url}/console/agents`);
     await page.use("Revoke", page.row("helpful-writer@127.0.0.1"));

@@ -8,7 +8,7 @@ import { Assistant, CALLBACK, ok, send, signIn } from "./support/oauth.js";
 
 const PAGE = "https://page.test";
 const node = await new Node().start({ NEXUS_CORS_ORIGINS: PAGE });
-await node.write({ "/work/plan": "the plan", "/private/pay": "the salaries" });
+await node.write({ "/team/plan": "the plan", "/private/pay": "the salaries" });
 node.cli("zone create lab");
 const client = await Assistant.register(node.url, [CALLBACK, "http://127.0.0.1:1/done"]);
 const admin = await signIn(node.url, { key: node.key });
@@ -72,7 +72,7 @@ it("a wrong authorisation request gets no code and no redirect", async () => {
 });
 
 it("consent needs a login with its CSRF token, and gives no more than was asked or held", async () => {
-  const reader = await signIn(node.url, { key: node.cli("keys create rita --rights read-only --prefix /work") });
+  const reader = await signIn(node.url, { key: node.cli("keys create rita --rights read-only --prefix /team") });
   for (const [status, ...choice] of [
     [401, {}],
     [403, { cookie: admin.cookie }],
@@ -80,10 +80,10 @@ it("consent needs a login with its CSRF token, and gives no more than was asked 
     [400, admin, { rights: "admin" }],
     [400, admin, {}, { scope: "read" }],
     [400, admin, { until: "2001-01-01T00:00:00Z" }],
-    [400, admin, { path: "/work/../private" }],
-    [403, reader, { path: "/work" }],
+    [400, admin, { path: "/team/../private" }],
+    [403, reader, { path: "/team" }],
     [403, reader, { rights: "read-only" }],
-    [200, reader, { path: "/work", rights: "read-only" }],
+    [200, reader, { path: "/team", rights: "read-only" }],
   ])
     assert.equal((await client.consent(...choice)).status, status, JSON.stringify(choice));
 });
@@ -173,9 +173,9 @@ it("a grant outlives the login, and follows the person's account and roles", asy
   assert.match(await read(tokens, "/private/pay"), /salaries/);
   node.cli("restrict /private");
   assert.match(await read(tokens, "/private/pay"), /no such file/);
-  assert.ok(await writes(tokens, "/work/first"));
+  assert.ok(await writes(tokens, "/team/first"));
   node.cli("users set ann --rights read-only");
-  assert.ok(!(await writes(tokens, "/work/second")));
+  assert.ok(!(await writes(tokens, "/team/second")));
   node.cli("users disable ann");
   await assertEnded(tokens);
   node.cli("users enable ann");
@@ -186,14 +186,14 @@ it("a grant outlives the login, and follows the person's account and roles", asy
 
 it("a grant is a delegation that is listed, logged and undone, and ends with its key", async () => {
   const bob = await node.newKey("user", "bob");
-  const tokens = await client.connect(await signIn(node.url, { key: bob.key }), { path: "/work" });
+  const tokens = await client.connect(await signIn(node.url, { key: bob.key }), { path: "/team" });
   const [grant] = (await bob.call("GET", "delegations")).keys;
   assert.match(grant.expires, /^2200/);
   assert.match(node.cli("delegate --list", bob.key), /helper/);
   assert.deepEqual([await writes(tokens, "note"), await writes(tokens, "/outside")], [true, false]);
   assert.match(node.cli(`log --actor agent:${grant.id}`), /user:bob/);
   node.cli(`undo --delegation ${grant.key_id}`, bob.key);
-  await assert.rejects(node.read("/work/note"), /not_found/);
+  await assert.rejects(node.read("/team/note"), /not_found/);
   node.cli(`keys revoke ${bob.keyId}`);
   await assertEnded(tokens);
 });
@@ -213,7 +213,7 @@ it("any web page may get tokens, but only a listed one may use MCP", async () =>
   for (const route of ["/oauth/consent", "/mcp"]) assert.ok(!(await allows(route, "https://other.test")), route);
   assert.ok(await allows("/mcp", PAGE));
   const tokens = await client.connect(admin);
-  const from = (origin) => client.call(tokens, "read", { path: "/work/plan" }, { origin });
+  const from = (origin) => client.call(tokens, "read", { path: "/team/plan" }, { origin });
   assert.equal(ok(await from(PAGE)).headers["access-control-expose-headers"], "*");
   assert.equal((await from("https://other.test")).status, 403);
 });

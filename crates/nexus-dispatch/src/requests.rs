@@ -25,7 +25,7 @@ pub use feed::*;
 pub use inodes::Raw;
 pub use knowledge::*;
 pub use lookups::*;
-pub use objects::InBucket;
+pub use objects::{InBucket, object_content, serve_bucket_frames};
 pub use public::*;
 pub use relations::*;
 pub use sandboxes::*;

@@ -125,6 +125,7 @@ outward! {
     objects::UploadName {}
     objects::Multipart {}
     objects::Part {}
+    u64 {}
     crate::two_phase::Destination {}
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use nexus_api::{AcquireLock, GetSearchStatus, Operation, Right, SearchPassages};
 use nexus_client::{Client, Options};
-use nexus_dispatch::requests::{Raw, ReadFile, WriteFile};
+use nexus_dispatch::requests::{InBucket, Raw, ReadFile, WriteFile};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Remote, Request};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
@@ -15,6 +15,7 @@ use nexus_proto::v1::{
 };
 use nexus_service_api::guest::mount_ended;
 use nexus_service_api::{Context, RETRY_AFTER_MS};
+use nexus_types::objects::{CompleteMultipart, PutObject, PutPart};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::claim::{Claim, GUEST_HEADER};
@@ -336,9 +337,10 @@ fn time_for(request: &AnyRequest) -> Duration {
         .or_else(|| request.get::<SearchPassages>()?.wait_ms)
         .or_else(|| request.get::<GetSearchStatus>()?.wait_ms);
     let wait = Duration::from_millis(wait_ms.unwrap_or(0).min(u32::MAX.into()));
-    match request.row.right {
+    let has_content = request.get::<WriteFile>().is_some() || request.get::<InBucket<PutObject>>().is_some() || request.get::<InBucket<PutPart>>().is_some() || request.get::<InBucket<CompleteMultipart>>().is_some();
+match request.row.right {
         // The caller decides how fast the content is sent.
-        _ if request.get::<WriteFile>().is_some() => Duration::from_secs(24 * 60 * 60),
+        _ if has_content => Duration::from_secs(24 * 60 * 60),
         Right::Read => READ_WITHIN + wait,
         Right::Change | Right::Admin => CHANGE_WITHIN + wait,
     }

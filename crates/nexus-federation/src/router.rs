@@ -12,12 +12,13 @@ use nexus_api::{
     Undo, Whoami, ZONE_MOUNT,
 };
 use nexus_dispatch::requests::{
-    BeginUpload, Body, ContinueUpload, Feed, FindMissingGlobBase, Watch, WriteFile,
+    BeginUpload, Body, ContinueUpload, Feed, FindMissingGlobBase, InBucket, Watch, WriteFile,
 };
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Items, Request};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
+use nexus_types::objects::{DeleteObjects, ListMultiparts, ListObjects};
 
 use crate::feeds;
 use crate::mapping::split_resource;
@@ -25,6 +26,7 @@ use crate::rules::{Rule, rule_of};
 use crate::space::{Point, Space};
 use crate::two_phase::{BatchPart, LocateZones};
 
+mod buckets;
 mod copying;
 mod erasing;
 mod in_turn;
@@ -126,6 +128,9 @@ impl Router {
             Watch => watch,
             BeginUpload => begin_upload,
             ContinueUpload => continue_upload,
+            InBucket<ListObjects> => list_objects,
+            InBucket<DeleteObjects> => delete_objects,
+            InBucket<ListMultiparts> => list_multiparts,
         }
         Box::pin(self.forward(caller, request))
     }
@@ -136,7 +141,8 @@ impl Router {
             self.check_stays(&caller.context, &mut request).await?;
             return self.space.own().dispatch(caller, request).await;
         };
-        match self.locate(&caller.context, rule, &mut request).await? {
+        self.descend_keys(&caller.context, &mut request).await?;
+match self.locate(&caller.context, rule, &mut request).await? {
             Route::Through(point) => point.dispatch(caller, request).await,
             Route::Here => self.space.own().dispatch(caller, request).await,
             Route::Apart(_)

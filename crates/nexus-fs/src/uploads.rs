@@ -80,15 +80,8 @@ struct UploadRecord {
     /// The destination and the actor, which serve only to describe the upload in a list.
     path: Option<String>,
     owner: Option<String>,
-    numbered: Option<Numbered>,
-}
-
-/// The state of an upload with [`numbered`] parts. Its size is that of the parts so far.
-#[derive(Serialize, Deserialize)]
-struct Numbered {
-    begun: i64,
-    /// The ETag and the version of the object that was written.
-    completed: Option<(String, Option<u64>)>,
+    /// When the upload began, if it has [`numbered`] parts. Its size is then that of the parts so far.
+numbered: Option<i64>,
 }
 
 #[compile_once]
@@ -139,7 +132,7 @@ impl Session {
         path: &str,
         size: u64,
         about: String,
-        numbered: Option<Numbered>,
+        numbered: Option<i64>,
     ) -> Result<Upload> {
         let folder = self.uploads();
         let _alone = self.zone.uploads.locks.take(&folder).await;
@@ -500,7 +493,7 @@ impl Upload {
         Ok(())
     }
 
-    async fn note_written(&mut self) {
+    pub(crate) async fn note_written(&mut self) {
         self.kept.received = self.kept.size;
         self.kept.written = true;
         let noted = async {

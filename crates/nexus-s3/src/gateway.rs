@@ -4,15 +4,15 @@
 use std::sync::{Arc, LazyLock};
 
 use futures::future::BoxFuture;
-use http::header::ORIGIN;
-use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http::header::{CONNECTION, EXPECT, ORIGIN};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use nexus_dispatch::s3_gateway::{Body, S3Call};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::S3ServiceBuilder;
 use s3s::{HttpResponse, S3Error, S3Result, s3_error};
 
-use crate::operations::{Operations, cors_headers, finish};
+use crate::operations::{Operations, cors_headers, finish, record};
 use access::{Access, XML_BYTES_MAX, buckets};
 use bodies::{FORM_BYTES_MAX, FORM_FIELDS_BYTES_MAX, Fault};
 
@@ -36,6 +36,8 @@ pub fn respond(
     Box::pin(async move {
         let (head, body) = request.into_parts();
         let is_preflight = head.method == Method::OPTIONS;
+        let holds_body_back =
+            head.headers.contains_key(EXPECT) && head.version < http::Version::HTTP_2;
         let mut cors = Ok(HeaderMap::new());
         if is_preflight || head.headers.contains_key(ORIGIN) {
             let bucket = head.uri.path().split('/').nth(1).unwrap_or_default();
@@ -53,6 +55,12 @@ pub fn respond(
             }
         };
         response.headers_mut().extend(cors);
+        // The server closes a connection whose body it has not read, and the client must not reuse it.
+        if holds_body_back && !response.status().is_success() {
+            response
+                .headers_mut()
+                .insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         response.map(BodyExt::boxed_unsync)
     })
 }
@@ -66,6 +74,12 @@ async fn serve(
     signatures::check(&mut head, call.now())?;
     let fault = Fault::default();
     let body = bodies::bounded(&head, body, call, &fault);
+    let parsed = if bodies::is_form(&head) {
+        2 * FORM_FIELDS_BYTES_MAX
+    } else {
+        XML_BYTES_MAX as usize
+    };
+    let body = record(&mut head, body, parsed);
     // `s3s` passes no request to its hooks, so each request has a service of its own.
     let mut service = S3ServiceBuilder::new(Operations);
     service.set_config(Arc::<StaticConfigProvider>::clone(&CONFIG));

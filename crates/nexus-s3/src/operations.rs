@@ -16,12 +16,14 @@ mod errors;
 mod listing;
 mod multipart;
 mod read;
+mod recording;
 mod refusals;
 mod tags;
 mod write;
 
 use call::Call;
 pub(crate) use call::{Buckets, finish};
+pub(crate) use recording::record;
 pub(crate) use cors::cors_headers;
 pub(crate) use errors::to_s3 as s3_error;
 
@@ -39,14 +41,14 @@ macro_rules! operations {
         #[async_trait::async_trait]
         impl S3 for Operations {
             $(async fn $name(&self, request: S3Request<$input>) -> S3Result<S3Response<$output>> {
-                let mut call = Call::new(request.extensions, request.headers, &request.uri, request.trailing_headers)?;
-                let output = $handler(&mut call, request.input).await?;
+                let (mut call, input) = Call::of(stringify!($name), request)?;
+                let output = $handler(&mut call, input).await?;
                 Ok(call.respond(output))
             })*
 
             $(async fn $refused(&self, request: S3Request<$given>) -> S3Result<S3Response<$never>> {
-                let call = Call::new(request.extensions, request.headers, &request.uri, None)?;
-                call.buckets.stat(&request.input.bucket).await?;
+                let (call, input) = Call::of(stringify!($refused), request)?;
+                call.buckets.stat(&input.bucket).await?;
                 Err($error)
             })*
         }

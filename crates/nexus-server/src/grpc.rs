@@ -26,6 +26,7 @@ use crate::protocol::{self, ERROR_HEADER};
 use crate::shared::Shared;
 
 mod archive;
+mod buckets;
 mod content;
 mod operations;
 mod shared_memory;
@@ -73,6 +74,7 @@ pub(crate) fn router(table: &'static [Served]) -> Router {
         "Inodes/WriteShared": unary, ProstCodec::default(), FEW_NAMES_BYTES_MAX, shared_memory::write;
         "Archive/Export": streaming, ProstCodec::default(), FEW_NAMES_BYTES_MAX, archive::export;
         "Archive/Import": client_streaming, ProstCodec::default(), FEW_NAMES_BYTES_MAX, archive::import;
+        "Buckets/Forward": streaming, ProstCodec::default(), buckets::FRAME_BYTES_MAX, buckets::send;
     };
     let layer = ServiceBuilder::new().map_request(failing_when_cancelled);
     router.layer(layer.map_response(too_large_by_kind))

@@ -1,20 +1,25 @@
 //! A directory seen as an S3 bucket: objects, their versions, and the requests on them.
+//!
+//! Nodes exchange these types as JSON, so a new field needs a default.
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use nexus_kernel::{ByteStream, Timestamp};
-
-use crate::Etag;
+use serde::{Deserialize, Serialize};
 
 /// The fact of an error that holds its S3 error code, where the kind does not determine it.
 pub const S3_CODE: &str = "s3_code";
 /// The metadata key of a bucket whose value is `Enabled` while the bucket shows versions.
 pub const VERSIONING_KEY: &str = "s3.versioning";
+/// The most entries in a page, and the most keys in a batch.
+pub const PAGE_MAX: usize = 1_000;
+/// The highest part number.
+pub const PARTS_MAX: usize = 10_000;
 
 /// What the writer of a content has said about it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Description {
     /// The S3 ETag, without quotes.
     pub etag: String,
@@ -28,7 +33,7 @@ pub struct Description {
 pub type LateDescription = Arc<OnceLock<Description>>;
 
 /// Identifies a version of an object.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum VersionId {
     /// The only version in a bucket that does not show versions.
     #[default]
@@ -49,7 +54,7 @@ impl VersionId {
 }
 
 /// A version of an object, or a delete marker.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Object {
     /// The id of the version.
     pub version: VersionId,
@@ -58,10 +63,11 @@ pub struct Object {
     /// Whether this stands for the removal of the object.
     pub is_delete_marker: bool,
     /// The hash of the content, if the zone holds the content.
-    pub content: Option<Etag>,
+    pub content: Option<String>,
     /// The size in bytes.
     pub size: u64,
     /// When the content was written.
+    #[serde(with = "Nanos")]
     pub modified: Timestamp,
     /// The owner, as `kind:id`.
     pub owner: String,
@@ -70,7 +76,7 @@ pub struct Object {
 }
 
 /// What the object must be like for a change to apply. `*` matches any ETag.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Condition {
     /// The object exists with this ETag.
     pub if_match: Option<String>,
@@ -79,7 +85,7 @@ pub struct Condition {
 }
 
 /// A key, and optionally one of its versions.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ObjectName {
     /// The key.
     pub key: String,
@@ -87,57 +93,102 @@ pub struct ObjectName {
     pub version: Option<VersionId>,
 }
 
-/// Chooses the bytes to read of an object, if any.
-pub type SelectRange = Box<dyn Fn(&Object) -> Option<Range<u64>> + Send + Sync>;
-
-/// Finds an object, and opens a range of it.
-pub struct ReadObject(pub ObjectName, pub SelectRange);
+/// Finds an object, and opens a range of it, which is clipped to its size.
+#[derive(Serialize, Deserialize)]
+pub struct ReadObject(pub ObjectName, pub Option<Range<u64>>);
 
 /// An object, and the selected bytes.
+#[derive(Serialize, Deserialize)]
 pub struct OpenedObject {
     /// The object.
     pub object: Object,
-    /// The number of selected bytes, and their stream.
-    pub body: Option<(u64, ByteStream)>,
+    /// The range that was opened.
+    pub range: Option<Range<u64>>,
+    /// Its bytes.
+    #[serde(skip)]
+    pub body: Body,
 }
 
 /// The content of a [`PutObject`].
+#[derive(Serialize, Deserialize)]
 pub enum ObjectContent {
     /// Bytes in memory.
+    #[serde(skip)]
     Whole(Bytes),
     /// A stream, with its length if that is known.
-    Streamed(ByteStream, Option<u64>),
+    Streamed(#[serde(skip)] Body, Option<u64>),
     /// The content of an object in the bucket at this path, which must still have this hash.
-    Shared(String, ObjectName, Etag),
+    Shared(String, ObjectName, String),
 }
 
 /// Creates or replaces an object in one commit.
+#[derive(Serialize, Deserialize)]
 pub struct PutObject {
     /// The key. One that ends with a slash names a directory.
     pub key: String,
     /// The content.
     pub content: ObjectContent,
     /// The description.
+    #[serde(skip)]
     pub description: LateDescription,
     /// The condition.
     pub condition: Condition,
 }
 
 /// Replaces the [tags](Description::tags) of the latest version of an object.
+#[derive(Serialize, Deserialize)]
 pub struct TagObject(pub ObjectName, pub String);
 
 /// Deletes objects, or hides versions of them.
+#[derive(Serialize, Deserialize)]
 pub struct DeleteObjects(pub Vec<(ObjectName, Condition)>);
 
 /// For each object of a [`DeleteObjects`], the delete marker that was added or hidden, if any.
-pub struct DeletedObjects(pub Vec<nexus_kernel::Result<Option<u64>>>);
+#[derive(Serialize, Deserialize)]
+pub struct DeletedObjects(#[serde(with = "results")] pub Vec<nexus_kernel::Result<Option<u64>>>);
+
+/// Encodes each error as its kind, message and S3 code.
+mod results {
+    use nexus_kernel::{Error, Kind, Result};
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::S3_CODE;
+
+    type Sent = (String, String, Option<String>);
+
+    pub(super) fn serialize<S: Serializer>(
+        all: &[Result<Option<u64>>],
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        to.collect_seq(all.iter().map(|it| {
+            it.as_ref()
+                .map_err(|error| (error.kind().as_str(), error.message(), error.fact(S3_CODE)))
+        }))
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(
+        from: D,
+    ) -> Result<Vec<Result<Option<u64>>>, D::Error> {
+        let rebuild = |(kind, message, code): Sent| {
+            let error = Error::new(Kind::from_name(&kind).unwrap_or(Kind::Unavailable), message);
+            match code {
+                Some(code) => error.with(S3_CODE, code),
+                None => error,
+            }
+        };
+        let all = Vec::<Result<Option<u64>, Sent>>::deserialize(from)?;
+        Ok(all.into_iter().map(|it| it.map_err(rebuild)).collect())
+    }
+}
 
 /// Removes a bucket that has no objects and shows no versions.
 pub struct DeleteBucket;
 
 /// Lists a page of keys in byte order.
-#[derive(Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct ListObjects {
+    /// The key of the listed directory, with its slash, if it is mounted inside a bucket.
+    pub base: String,
     /// The start that all keys have.
     pub prefix: String,
     /// The text up to which keys are rolled up into a common prefix. It may be empty.
@@ -162,15 +213,19 @@ impl ListObjects {
 }
 
 /// A page of a listing.
+#[derive(Serialize, Deserialize)]
 pub struct ObjectPage {
     /// Keys with their objects, and common prefixes without.
     pub entries: Vec<(String, Option<Object>)>,
     /// Whether more entries follow.
     pub is_truncated: bool,
+    /// The keys of the mount points whose entries the router has yet to add.
+    #[serde(skip)]
+    pub mounts: Vec<String>,
 }
 
 /// Identifies a multipart upload of the caller's API key.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UploadName {
     /// The key of the object.
     pub key: String,
@@ -179,10 +234,10 @@ pub struct UploadName {
 }
 
 /// A multipart upload.
+#[derive(Serialize, Deserialize)]
 pub struct Multipart {
-    /// Its key and id.
-    pub name: UploadName,
     /// When it began.
+    #[serde(with = "Nanos")]
     pub begun: Timestamp,
     /// The text with which it began.
     pub about: String,
@@ -193,7 +248,7 @@ pub struct Multipart {
 }
 
 /// A part of a multipart upload.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Part {
     /// The part number.
     pub number: u32,
@@ -202,12 +257,14 @@ pub struct Part {
     /// The size in bytes.
     pub size: u64,
     /// When the part was stored.
+    #[serde(with = "Nanos")]
     pub modified: Timestamp,
     /// The description, without tags.
     pub description: Description,
 }
 
-/// Begins a multipart upload.
+/// Begins a multipart upload, and returns its id.
+#[derive(Serialize, Deserialize)]
 pub struct BeginMultipart {
     /// The key of the object.
     pub key: String,
@@ -216,6 +273,7 @@ pub struct BeginMultipart {
 }
 
 /// Reads a multipart upload and some of its parts.
+#[derive(Serialize, Deserialize)]
 pub struct GetMultipart {
     /// The upload.
     pub name: UploadName,
@@ -225,10 +283,12 @@ pub struct GetMultipart {
     pub limit: usize,
 }
 
-/// Lists the unfinished multipart uploads of the caller's API key, by key and id.
+/// Lists the unfinished multipart uploads of the caller's API key.
+#[derive(Serialize, Deserialize)]
 pub struct ListMultiparts;
 
 /// Stores a part, in place of any part with its number.
+#[derive(Serialize, Deserialize)]
 pub struct PutPart {
     /// The upload.
     pub name: UploadName,
@@ -237,12 +297,15 @@ pub struct PutPart {
     /// The size in bytes, which the stream must have.
     pub size: u64,
     /// The content.
-    pub body: ByteStream,
+    #[serde(skip)]
+    pub body: Body,
     /// The description.
+    #[serde(skip)]
     pub description: LateDescription,
 }
 
 /// Writes the object of a multipart upload. Repeating this returns the first result.
+#[derive(Serialize, Deserialize)]
 pub struct CompleteMultipart {
     /// The upload.
     pub name: UploadName,
@@ -255,4 +318,18 @@ pub struct CompleteMultipart {
 }
 
 /// Deletes a multipart upload and its parts.
+#[derive(Serialize, Deserialize)]
 pub struct AbortMultipart(pub UploadName);
+
+/// A stream of bytes, which travels apart from its message. The default is empty.
+pub struct Body(pub ByteStream);
+
+impl Default for Body {
+    fn default() -> Self {
+        Self(Box::pin(futures::stream::empty()))
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Timestamp")]
+struct Nanos(i64);

@@ -2,7 +2,7 @@
 
 import random
 
-from harness import Node, keys, read, refused
+from harness import MIB, Node, keys, read, refused
 
 
 def enable(s3, bucket):
@@ -18,9 +18,12 @@ def versions(s3, bucket):
     return [it for page in listed for it in page.get("Versions", []) + page.get("DeleteMarkers", [])]
 
 
-def test_listings_are_in_the_order_of_keys(s3, bucket):
+def test_listings_are_in_the_order_of_keys_across_mounts(node, s3, bucket):
+    for zone, point in [("first", "a"), ("second", "ab/a.b")]:
+        node.nexus("zones", "create", zone, "--at", f"/{bucket}/{point}")
     rng, names = random.Random(1), ["a", "a-", "a-b", "a.b", "a.b.c", "a b", "a0", "ab", "b", "é", "a!"]
     stored = {"/".join(rng.choices(names, k=rng.randint(1, 3))) + rng.choice(["", "", "!", "/"]) for _ in range(110)}
+    stored -= {"a/", "ab/a.b", "ab/a.b/"}
     stored = sorted(key for key in stored if not any(other.startswith(key + "/") for other in stored))
     for key in stored:
         s3.put_object(Bucket=bucket, Key=key)
@@ -64,6 +67,7 @@ def test_versions_are_a_stack_and_history_keeps_them_all(node, s3, bucket):
         assert (file.content if file.ok else None) == (stack[-1][1] if stack else None), step
         for version, content in rng.sample(stack, min(1, len(stack))):
             assert not content or s3.get_object(**name, VersionId=version)["Body"].read() == content
+    assert "hide_version" in node.nexus("log", f"/{bucket}")
     with refused("BucketNotEmpty"):
         s3.delete_bucket(Bucket=bucket)
     everything = [{"Key": it["Key"], "VersionId": it["VersionId"]} for it in versions(s3, bucket)]
@@ -110,13 +114,31 @@ def test_a_bucket_can_be_a_fork_a_mount_or_an_attached_store(tmp_path):
             s3.delete_object(**name, VersionId=s3.delete_object(**name)["VersionId"])
             assert (read(s3, bucket, "d/old"), s3.get_object(**name, VersionId=old)["Body"].read()) == (b"new", b"old")
         assert ((folder / "d/old").read_text(), read(s3, "origin", "d/old")) == ("new", b"old")
-        node.nexus("zones", "mount", "other", "/origin/inner")
-        assert len(s3.list_objects(Bucket="origin", Delimiter="/")["CommonPrefixes"]) == 2
-        for attempt in [
-            lambda: keys(s3, "origin"),
-            lambda: read(s3, "origin", "inner/d/old"),
-            lambda: s3.put_object(Bucket="origin", Key="inner/a"),
-            lambda: s3.delete_bucket(Bucket="mounted"),
-        ]:
-            with refused("NotImplemented"):
-                attempt()
+        with refused("NotImplemented"):
+            s3.delete_bucket(Bucket="mounted")
+
+
+def test_objects_cross_the_mount_of_a_peer(node, tls_node, s3, bucket):
+    tls_node.nexus("mkdir", "/offered")
+    invitation = tls_node.nexus("zones", "share", "/offered", "--peer", "here", "--role", "editor")
+    node.nexus("zones", "join", invitation, "/far", "--peer", "there")
+    node.nexus("zones", "mount", "there:/offered", f"/{bucket}/m")
+    body, name = random.Random(4).randbytes(2 * MIB), {"Bucket": bucket, "Key": "m/d/a"}
+    enable(s3, "far")
+    put = s3.put_object(**name, Body=body, Metadata={"m": "1"})
+    for options, error in [({"ChecksumCRC32": "AAAAAA=="}, "BadDigest"), ({"IfNoneMatch": "*"}, "PreconditionFailed")]:
+        with refused(error):
+            s3.put_object(**name, **options, Body=body[:70_000])
+    assert read(s3, "far", "d/a") == tls_node.rest("GET", "files/offered/d/a").content == body
+    for key in ["m/copy", "z"]:
+        assert s3.copy_object(Bucket=bucket, Key=key, CopySource=name)["CopyObjectResult"]["ETag"] == put["ETag"]
+    upload = name | {"UploadId": s3.create_multipart_upload(**name)["UploadId"]}
+    assert s3.list_multipart_uploads(Bucket=bucket)["Uploads"][0]["Key"] == "m/d/a"
+    part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"new")["ETag"]}
+    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+    old = s3.get_object(**name, VersionId=put["VersionId"], Range="bytes=-5")
+    assert (old["Body"].read(), old["Metadata"], read(s3, bucket, "m/d/a")) == (body[-5:], {"m": "1"}, b"new")
+    assert [it["Key"] for it in versions(s3, bucket)] == ["m/copy", "m/d/a", "m/d/a", "z"]
+    batch = [{"Key": "m/copy", "ETag": "other"}, {"Key": "z"}, {"Key": "m/d/a"}]
+    errors = s3.delete_objects(Bucket=bucket, Delete={"Objects": batch})["Errors"]
+    assert ([it["Code"] for it in errors], keys(s3, bucket)) == (["PreconditionFailed"], ["m/copy"])

@@ -18,12 +18,20 @@ def send(s3, upload, number, body):
     return {"PartNumber": number, "ETag": s3.upload_part(**upload, PartNumber=number, Body=body)["ETag"]}
 
 
-def stored_parts(node, upload):
-    return list(node.data.glob(f"**/u/{upload['UploadId']}/*"))
+def limit_storage(node):
+    """Leaves room for two parts, and returns a credential and a client."""
+    node.nexus("quotas", "set", "/", "--storage", str(13 * MIB))
+    s3 = node.s3(credential := node.credential())
+    s3.create_bucket(Bucket="tight")
+    return credential, s3
+
+
+def has_room(node, size):
+    return node.rest("GET", f"quotas/check?path=/a&size={size}").ok
 
 
 @pytest.mark.parametrize("kind", ["FULL_OBJECT", "COMPOSITE"])
-def test_parts_are_joined_once(node, s3, bucket, kind):
+def test_parts_are_joined_once(s3, bucket, kind):
     upload = begin(s3, bucket, ChecksumAlgorithm="CRC32", ChecksumType=kind, Metadata={"m": "1"})
     replaced, first, last, unused = (send(s3, upload, *it) for it in [(7, b"x"), (2, PART), (7, b"end"), (9, b"y")])
     for parts, error in [
@@ -37,13 +45,13 @@ def test_parts_are_joined_once(node, s3, bucket, kind):
         s3.upload_part(**upload, PartNumber=7, Body=PART, ChecksumCRC32="AAAAAA==")
     with refused("InvalidArgument"):
         send(s3, upload, 10_001, b"")
-    assert (keys(s3, bucket), len(stored_parts(node, upload))) == ([], 4)
+    assert keys(s3, bucket) == []
     digest = hashlib.md5(hashlib.md5(PART).digest() + hashlib.md5(b"end").digest()).hexdigest()
     for _ in range(2):
         done = s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [first, last]}, IfNoneMatch="*")
         assert (done["ETag"], done["ChecksumType"]) == (f'"{digest}-2"', kind)
     # boto3 verifies the checksums of the whole object and of a part.
-    assert (read(s3, bucket, "a"), stored_parts(node, upload)) == (PART + b"end", [])
+    assert read(s3, bucket, "a") == PART + b"end"
     part = s3.get_object(Bucket=bucket, Key="a", PartNumber=2)
     assert (part["Body"].read(), part["PartsCount"], part["Metadata"]) == (b"end", 2, {"m": "1"})
 
@@ -67,23 +75,24 @@ def test_uploads_are_private_and_limited(node, s3, bucket):
     for upload in uploads[:2]:
         with refused("NoSuchUpload"):
             own.list_parts(**upload)
-        assert not stored_parts(node, upload)
 
 
-def test_abandoned_parts_expire(tmp_path):
+def test_parts_count_against_the_storage_quota_until_they_are_replaced_or_expire(tmp_path):
     with Node(tmp_path) as node:
-        s3 = node.s3(credential := node.credential())
-        s3.create_bucket(Bucket="left")
-        upload = begin(s3, "left")
-        send(s3, upload, 1, b"a")
-        assert stored_parts(node, upload)
+        credential, s3 = limit_storage(node)
+        upload = begin(s3, "tight")
+        for number in [1, 1, 1, 2]:
+            send(s3, upload, number, PART)
+        assert not has_room(node, 5 * MIB)
+        with refused("QuotaExceeded"):
+            send(s3, upload, 3, PART)
         node.kill()
         # The next part shortens the upload's life.
         node.options = ("--set", "uploads.expire_after=1s", "--set", "retention.every=1s")
         node.start()
         s3 = node.s3(credential)
-        send(s3, upload, 2, b"b")
-        until(lambda: "Uploads" not in s3.list_multipart_uploads(Bucket="left"))
+        send(s3, upload, 3, b"b")
+        until(lambda: "Uploads" not in s3.list_multipart_uploads(Bucket="tight"))
         with refused("NoSuchUpload"):
             s3.list_parts(**upload)
-        until(lambda: not stored_parts(node, upload))
+        until(lambda: has_room(node, 10 * MIB))

@@ -41,7 +41,7 @@ def test_an_etag_never_describes_another_content(node, s3, bucket):
     node.nexus("undo", str(written["revision"]))
     assert s3.head_object(**name)["ETag"] == md5(b"one")
     node.rest("PUT", f"files/{bucket}/b", data=b"two")
-    node.nexus("cp", f"/{bucket}/b", f"/{bucket}/a.txt")
+    node.rest("POST", "copy", json={"from": f"/{bucket}/b", "to": f"/{bucket}/a.txt"}).raise_for_status()
     s3.put_object(**name, IfMatch=got["ETag"])
 
 
@@ -127,6 +127,30 @@ def test_only_implied_directories_vanish(node, s3, bucket):
     s3.delete_bucket(Bucket=bucket)
     with refused("NoSuchBucket"):
         s3.put_object(Bucket=bucket, Key="a")
+
+
+def test_a_directory_stays_for_the_undo_of_another_session(node, s3, bucket):
+    for key in ["d/a", "d/b"]:
+        s3.put_object(Bucket=bucket, Key=key)
+    node.s3(node.credential("--session", "mistake")).delete_object(Bucket=bucket, Key="d/a")
+    s3.delete_object(Bucket=bucket, Key="d/b")
+    node.nexus("undo", "--session", "mistake")
+    assert keys(s3, bucket) == ["d/a"]
+
+
+def test_unknown_subresources_and_damaged_documents_change_nothing(node, credential, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="a", Body=b"kept")
+    document = b"<Delete><Object><Key>a</Key></Object></Delete>"
+    for method, rest, headers, expected in [
+        *[(it, "/a?annotation", {}, "NotImplemented") for it in ["PUT", "DELETE", "GET"]],
+        ("PUT", "/a?partNumber=1", {}, "NotImplemented"),
+        ("DELETE", "?metadataConfiguration", {}, "NotImplemented"),
+        ("POST", "?delete", {"content-md5": "A" * 22 + "=="}, "BadDigest"),
+        ("POST", "?delete", {"x-amz-checksum-crc32": "AAAAAA=="}, "BadDigest"),
+    ]:
+        target = f"/{bucket}{rest}"
+        sent = node.send(method, target, node.signed(credential, method, target, headers), data=document)
+        assert (code(sent), read(s3, bucket, "a")) == (expected, b"kept"), target
 
 
 def test_what_is_not_offered_or_too_large_is_refused(node, s3, bucket):

@@ -21,14 +21,14 @@ pub(super) fn serve(table: &mut Table) {
     handle! { table, |bucket, request|
         ReadObject => {
             let mut opened = bucket.read(request).await?;
-            if let Some((length, body)) = opened.body.take() {
-                opened.body = Some((length, cost::download(body, length).await?));
+            if let Some(range) = opened.range.clone() {
+                opened.body = Body(cost::download(opened.body.0, range.end - range.start).await?);
             }
             Ok(opened)
         };
         PutObject => {
             let content = match request.content {
-                ObjectContent::Streamed(body, size) => ObjectContent::Streamed(cost::upload(body), size),
+                ObjectContent::Streamed(body, size) => ObjectContent::Streamed(Body(cost::upload(body.0)), size),
                 other => other,
             };
             bucket.put(PutObject { content, ..request }).await
@@ -40,7 +40,7 @@ pub(super) fn serve(table: &mut Table) {
         BeginMultipart => bucket.begin_multipart(request).await;
         GetMultipart => bucket.multipart(request).await;
         ListMultiparts => bucket.multiparts().await;
-        PutPart => bucket.put_part(PutPart { body: cost::upload(request.body), ..request }).await;
+        PutPart => bucket.put_part(PutPart { body: Body(cost::upload(request.body.0)), ..request }).await;
         CompleteMultipart => bucket.complete_multipart(request).await;
         AbortMultipart => bucket.abort_multipart(&request.0).await;
     }

@@ -12,8 +12,9 @@ use nexus_client::Client;
 use nexus_dispatch::requests::{Content, FileBytes, OpenFile, ReadOptions};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
 use nexus_fs::{CONTENT_BYTES_MAX, Etag, Hasher, READ_WHOLE_BYTES_MAX};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{ByteStream, Error, Result};
 use nexus_service_api::{Context, Principal};
+use nexus_types::objects::OpenedObject;
 use tokio::time::sleep;
 
 use super::{CHANGE_WITHIN, PeerClient};
@@ -52,7 +53,12 @@ pub(super) fn check(
     if let (Some(asked), Some(content)) = (expected.0, answer.get_mut::<Content>()) {
         return check_content(watch, &asked, content);
     }
-    watch.bound::<DirEntry>(answer);
+    if let Some(OpenedObject { object, range: Some(range), body }) = answer.get_mut::<OpenedObject>() {
+let length = range.end.saturating_sub(range.start);
+let etag = object.content.as_deref().filter(|_| length == object.size);
+return check_body(watch, length, etag, &mut body.0);
+}
+watch.bound::<DirEntry>(answer);
     watch.bound::<GrepMatch>(answer);
     watch.bound::<Record>(answer);
     Ok(())
@@ -119,23 +125,27 @@ fn check_content(watch: Watchdog, asked: &ReadOptions, content: &mut Content) ->
     if content.range != (asked.offset..end) || asked.offset > end || size > CONTENT_BYTES_MAX {
         return Err(lie(&peer, "another range of the file than was asked for"));
     }
-    let mut left = end - asked.offset;
+    let left = end - asked.offset;
     // The etag of a file in an attached store is not a hash of its content.
     let etag = content
         .stat
         .etag
         .as_deref()
         .filter(|_| left == size && !content.stat.external);
+check_body(watch, left, etag, &mut content.body)
+}
+
+fn check_body(watch: Watchdog, mut left: u64, etag: Option<&str>, body: &mut ByteStream) -> Result<()> {
+let peer = watch.peer.clone();
     let etag = etag
         .map(str::parse::<Etag>)
         .transpose()
         .map_err(|_| lie(&peer, "a malformed etag"))?;
     let mut hashing = etag.map(|etag| (Hasher::new(etag.algorithm), etag));
-    let mut pieces = watch.over(std::mem::replace(
-        &mut content.body,
+    let mut pieces = watch.over(std::mem::replace(body,
         Box::pin(stream::empty()),
     ));
-    content.body = Box::pin(try_stream! {
+    *body = Box::pin(try_stream! {
         // The last piece is held back until it is verified, because a client that has received all
         // announced bytes would not notice a later error.
         let mut last = Bytes::new();

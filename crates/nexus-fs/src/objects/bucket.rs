@@ -37,6 +37,7 @@ impl Bucket {
             permitted => permitted?,
         }
         check_stays_in_zone(&place)?;
+if matches!(place.end, End::Found(entry) if entry.kind == MOUNT) { return Err(mounted(path)); }
         if place.kind() != Some(FileKind::Directory) {
             return Err(no_bucket());
         }
@@ -131,17 +132,22 @@ pub(super) fn inode_of(key: &str, place: &ResolvedPath<'_>) -> Option<u64> {
 pub(super) fn check_stays_in_zone(place: &ResolvedPath<'_>) -> Result<()> {
     match place.end {
         End::Mount => Err(mounted(place.resolved_part())),
-        End::Found(entry) if entry.kind == MOUNT => Err(mounted(&place.path)),
+        
         _ => Ok(()),
     }
 }
 
 pub(super) fn mounted(path: &str) -> Error {
     Error::unsupported(
-        "another zone is mounted here, and S3 can neither remove a mount nor enter one inside a \
-         bucket; use a credential of that zone",
+        "another zone is mounted here, and S3 cannot change a mount; use `nexus zones unmount`",
     )
     .with("path", path)
+}
+
+/// Refuses a count that only a faulty peer can send.
+pub(super) fn check_count(what: &'static str, count: usize, most: usize) -> Result<()> {
+if count <= most { return Ok(()); }
+Err(Error::limit("the request is larger than S3 allows; split it").with(what, count).with("limit", most))
 }
 
 fn no_bucket() -> Error {

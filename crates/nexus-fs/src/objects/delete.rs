@@ -3,29 +3,34 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nexus_kernel::{Durability, Error, Op, Outcome, Result};
+use nexus_kernel::{Durability, Error, Op, Outcome, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use nexus_tree::Compiled;
 
-use super::bucket::{Bucket, inode_of, mounted};
+use super::bucket::{Bucket, check_count, inode_of, mounted};
 use super::description::{DESCRIPTION_KEY, IMPLIED_KEY, check, guarded_object};
 use super::versions::{History, hidden_rows};
 use super::write::{Put, source};
 use crate::content::Stored;
 use crate::forks::part_of;
 use crate::lineage::SourceKind;
-use crate::path;
-use crate::records::MOUNT;
+use crate::log::ChangeKind;
+use crate::records::{self, LogRecord, MOUNT};
 use crate::resolve::ResolvedPath;
 use crate::steps::{ATTEMPTS_MAX, CustomStep, Step, TORN_MAX, is_empty, set_metadata_of};
 use crate::tx::Tx;
-use crate::types::objects::{Condition, DeleteObjects, DeletedObjects, ListObjects, ObjectName};
+use crate::types::objects::{
+    Condition, DeleteObjects, DeletedObjects, ListObjects, ObjectName, PAGE_MAX,
+};
 use crate::types::{FileKind, ListOptions, RemoveOptions};
 use crate::writes::busy;
+use crate::{keys, path};
 
 /// The number of empty directories that one commit removes from a bucket.
 const DIRECTORIES_MAX: usize = 200;
+/// The most removed names that are examined before a directory is removed with its last key.
+const REMOVALS_MAX: usize = 10_000;
 
 type Deletion = (ObjectName, Condition);
 
@@ -42,6 +47,7 @@ impl Bucket {
     /// has its own commit and result.
     pub async fn delete(&self, request: DeleteObjects) -> Result<DeletedObjects> {
         let all = request.0;
+        check_count("keys", all.len(), PAGE_MAX)?;
         if all.len() > 1 && !all.iter().any(|it| self.names_version(&it.0)) {
             match self.commit_deletions(&all).await {
                 Ok(markers) => return Ok(DeletedObjects(markers.into_iter().map(Ok).collect())),
@@ -55,10 +61,10 @@ impl Bucket {
         let mut results: Vec<_> = all.iter().map(|_| Ok(None)).collect();
         for at in order {
             self.files.caller.check_may_continue()?;
-            results[at] = self
-                .commit_deletions(&all[at..=at])
-                .await
-                .map(|markers| markers[0]);
+            results[at] = match self.commit_deletions(&all[at..=at]).await {
+                Err(error) if all.len() > 1 => Err(error),
+                markers => Ok(markers?[0]),
+            };
         }
         Ok(DeletedObjects(results))
     }
@@ -183,6 +189,8 @@ impl Bucket {
             restore.apply(tx).await?;
         } else if is_latest && inode_of(&name.key, place).is_some() {
             remove(tx, &place.path, false).await?;
+        } else {
+            note_in_directory(tx, &place.path).await?;
         }
         Ok(if event.state.is_none() {
             Marker::Hidden(event.id)
@@ -205,14 +213,14 @@ impl Bucket {
             let (tree, path) = (tx.tree(), path::join(&self.path, key));
             let place = self.locate(&*tx, &path).await?;
             if let Some(ino) = inode_of("/", &place)
-                && is_empty(tx, ino).await?
+                && place.found()?.kind != MOUNT && is_empty(tx, ino).await?
                 && tx.inode(ino).await?.is_some()
                 && tx.metadata_keys(ino).await?.iter().eq([IMPLIED_KEY])
                 && Tx::name_of(&place).is_some_and(|it| part_of(it.0) == part_of(ino))
                 && tree.quotas_of(ino).is_empty()
                 // A link from here to the parent would cross exactly the roles of this directory.
 && !tree.authorizer.link_crosses_roles(&place.chain, &place.chain[..place.chain.len() - 1], false).await?
-                && tx.permit(Action::Delete, &place).await.is_ok()
+                && tx.permit(Action::Delete, &place).await.is_ok() && (all.iter().any(|it| it.0.key.strip_suffix('/') == Some(key)) || self.emptied_alone(ino).await?)
             {
                 remove(tx, &path, true).await?;
                 pending.extend(key.rsplit_once('/').map(|it| it.0));
@@ -222,12 +230,35 @@ impl Bucket {
         Ok(pruned)
     }
 
+    /// Returns whether the caller's session made all removals from a directory. Those of another
+    /// session could not be undone once the directory is gone.
+    async fn emptied_alone(&self, directory: u64) -> Result<bool> {
+        let (view, actor) = (self.view(), self.files.caller.actor());
+        let page = view
+            .scan(keys::dentries_history(directory, None), REMOVALS_MAX)
+            .await?;
+        let revisions =
+            BTreeSet::from_iter(page.entries.iter().map(|it| keys::last_number(&it.key)));
+        for revision in revisions {
+            let Some(row) = view.get(&keys::log(Revision(revision))).await? else {
+                continue;
+            };
+            let record: LogRecord = records::decode(row.bytes)?;
+            if record.actor != actor
+                || record.session.as_deref() != self.files.context().session.as_deref()
+            {
+                return Ok(false);
+            }
+        }
+        Ok(!page.more)
+    }
+
     /// Removes the bucket, with the empty directories in it.
     pub async fn remove(&self) -> Result<()> {
         self.files.check_may(Action::Delete, &self.path).await?;
         let not_empty = || {
             Error::not_empty(
-                "the bucket is not empty; delete its objects, versions and links first",
+                "the bucket is not empty; delete its objects, versions, links and mounts first",
             )
         };
         let first = ListObjects {
@@ -235,7 +266,8 @@ impl Bucket {
             limit: 1,
             ..ListObjects::default()
         };
-        if !self.list(first).await?.entries.is_empty() {
+        let first = self.list(first).await?;
+        if !first.entries.is_empty() || !first.mounts.is_empty() {
             return Err(not_empty());
         }
         let mut options = ListOptions {
@@ -283,6 +315,18 @@ impl CustomStep for RemoveDirectory {
         tx.also(Op::DeleteRange(hidden_rows(entry.ino)));
         remove(tx, &self.0, true).await.map(|()| None)
     }
+}
+
+/// Logs who has hidden a version, as a change of its directory, because the file may not exist.
+async fn note_in_directory(tx: &mut Tx<'_>, path: &str) -> Result<()> {
+    let (directory, _) = path::split(path).expect("a key has a name");
+    let (ino, now) = (tx.resolve(directory, false).await?.found()?.ino, tx.now.0);
+    let record = tx.inode_mut(ino).await?;
+    record.changed = now;
+    let parent = record.parent;
+    tx.note(ChangeKind::MetadataChange, directory, ino, parent);
+    tx.as_operation("hide_version", Vec::new());
+    Ok(())
 }
 
 async fn remove(tx: &mut Tx<'_>, path: &str, only_directory: bool) -> Result<()> {

@@ -54,9 +54,7 @@ pub(super) fn object_of(record: &InodeRecord, stored: Option<&[u8]>) -> Result<O
     let description = stored.and_then(|stored| decode(&etag, stored));
     Ok(Object {
         is_latest: true,
-        content: record
-            .content_etag()?
-            .filter(|_| record.external_content().is_none()),
+        content: (!record.is_dir() && record.external_content().is_none()).then(|| etag.clone()),
         size: record.size,
         modified: Timestamp(record.modified),
         owner: record.owner.clone(),

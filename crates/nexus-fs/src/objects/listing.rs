@@ -5,13 +5,13 @@ use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use nexus_service_api::helpers::is_permitted;
 
-use super::bucket::{Bucket, mounted};
+use super::bucket::{Bucket, check_count};
 use super::description::{DESCRIPTION_KEY, is_about, object_of, stored_for};
 use super::versions::History;
 use super::walk::KeyWalk;
 use crate::forks::is_forked;
 use crate::records::MOUNT;
-use crate::types::objects::{Description, ListObjects, Object, ObjectPage, VersionId};
+use crate::types::objects::{Description, ListObjects, Object, ObjectPage, PAGE_MAX, VersionId};
 use crate::{keys, path};
 
 /// The number of descriptions that are in memory at a time.
@@ -23,18 +23,12 @@ type Entries = Vec<(String, Option<Object>)>;
 impl Bucket {
     /// Lists one page.
     pub async fn list(&self, request: ListObjects) -> Result<ObjectPage> {
-        let (after, with_history) = (&request.after, request.versions && self.shows_versions);
-        let mut walk = KeyWalk::begin(self, &request.prefix, with_history).await;
-        let mut older_than = None;
-        match (request.common_prefix(&after.key), after.version) {
-            (Some(common), _) => walk.skip(common),
-            (None, Some(VersionId::Revision(id))) if with_history => {
-                older_than = Some(id);
-                walk.seek(after.key.clone());
-            }
-            _ => walk.seek(format!("{}\0", after.key)),
-        }
-        let (mut entries, mut files) = (Entries::new(), Vec::new());
+        check_count("entries", request.limit, PAGE_MAX)?;
+check_count("bytes", request.base.len(), path::PATH_BYTES_MAX)?;
+let (after, with_history) = (&request.after, request.versions && self.shows_versions);
+        let mut walk = KeyWalk::begin(self, &request, with_history).await;
+        let older_than = resume(&mut walk, &request, with_history);
+        let (mut entries, mut files, mut mounts) = (Entries::new(), Vec::new(), Vec::new());
         // One extra entry shows whether there is another page.
         while entries.len() <= request.limit
             && let Some((key, entry)) = walk.next().await?
@@ -42,8 +36,8 @@ impl Bucket {
             let (common, mut versions) = (request.common_prefix(&key), Vec::new());
             let wanted = request.limit + 1 - entries.len() - files.len();
             let exists = if entry.kind == MOUNT {
-                common.ok_or_else(|| mounted(&path::join(&self.path, &key)))?;
-                true
+                mounts.extend(common.is_none().then(|| key.clone()));
+common.is_some()
             } else if entry.is_dir() {
                 self.view()
                     .metadata_value(entry.ino, DESCRIPTION_KEY)
@@ -54,7 +48,8 @@ impl Bucket {
                     older_than.filter(|_| key == after.key),
                     common.map_or(wanted, |_| 1),
                 );
-                versions = Box::pin(self.versions(&key, &walk.chain, before, limit)).await?;
+                let name = &key[request.base.len()..];
+versions = Box::pin(self.versions(name, &walk.chain, before, limit)).await?;
                 !versions.is_empty()
             } else {
                 true
@@ -66,7 +61,7 @@ impl Bucket {
                     entries.push((common.to_owned(), None));
                 }
                 None if versions.is_empty() => files.push((key, entry.ino)),
-                None => entries.append(&mut versions),
+                None => entries.extend(versions.into_iter().map(|it| (key.clone(), Some(it)))),
             }
             if files.len() == DESCRIPTIONS_MAX || entries.len() + files.len() > request.limit {
                 self.describe(std::mem::take(&mut files), &mut entries)
@@ -78,9 +73,7 @@ impl Bucket {
         let is_truncated = entries.len() > request.limit && request.limit > 0;
         entries.truncate(request.limit);
         Ok(ObjectPage {
-            entries,
-            is_truncated,
-        })
+            entries, is_truncated, mounts })
     }
 
     /// Adds the objects of those inodes that still exist.
@@ -117,9 +110,8 @@ impl Bucket {
         key: &str,
         chain: &[u64],
         before: Option<u64>,
-        limit: usize,
-    ) -> Result<Entries> {
-        let (path, mut versions) = (path::join(&self.path, key), Entries::new());
+        limit: usize) -> Result<Vec<Object>> {
+        let (path, mut versions) = (path::join(&self.path, key), Vec::new());
         let history = History::open(self, self.view(), &path, chain).await?;
         let mut next = history.latest().await?;
         let latest = next.as_ref().map(|it| it.id);
@@ -129,12 +121,24 @@ impl Bucket {
         while let Some(event) = next.filter(|_| versions.len() < limit) {
             if is_permitted(history.permit(Action::Read, &event).await)? {
                 let object = history.object(&event, Some(event.id) == latest).await?;
-                versions.push((key.to_owned(), Some(summary(object))));
+                versions.push(summary(object));
             }
             next = history.before(event.id).await?;
         }
         Ok(versions)
     }
+}
+
+/// Skips what earlier pages have listed. Returns the last version if its key may have more.
+fn resume(walk: &mut KeyWalk<'_>, request: &ListObjects, with_history: bool) -> Option<u64> {
+let after = &request.after;
+let version = after.version.and_then(VersionId::revision).filter(|_| with_history);
+match (request.common_prefix(&after.key), version) {
+(Some(common), _) => walk.skip(common),
+(None, Some(_)) => walk.seek(after.key.clone()),
+(None, None) => walk.seek(format!("{}\0", after.key)),
+}
+version
 }
 
 /// Leaves out the metadata, for which the right to list is not enough.

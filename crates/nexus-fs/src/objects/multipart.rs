@@ -7,11 +7,11 @@ use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 
-use super::bucket::Bucket;
+use super::bucket::{Bucket, check_count};
 use super::description::arrived;
 use super::write::check_size;
 use crate::path;
-use crate::types::objects::{
+use crate::types::objects::{Body, PARTS_MAX, VersionId, 
     BeginMultipart, CompleteMultipart, Condition, GetMultipart, Multipart, Object, ObjectContent,
     Part, PutObject, PutPart, UploadName,
 };
@@ -19,29 +19,30 @@ use crate::uploads::Upload;
 
 /// The memory for reading parts ahead, and for cutting them into chunks.
 const JOIN_BYTES: u64 = 24 << 20;
+/// A part has only an MD5 and one other checksum.
+const PART_DESCRIPTION_BYTES_MAX: usize = 256;
 
 #[compile_once]
 impl Bucket {
     /// Begins an upload.
-    pub async fn begin_multipart(&self, request: BeginMultipart) -> Result<UploadName> {
+    pub async fn begin_multipart(&self, request: BeginMultipart) -> Result<u64> {
         let BeginMultipart { key, about } = request;
         self.check_put(&key, &Condition::default(), 0).await?;
-        let id = self
+        self
             .files
             .begin_numbered(&path::join(&self.path, &key), about)
-            .await?;
-        Ok(UploadName { key, id })
+            .await
     }
 
     /// Returns an upload and some of its parts.
     pub async fn multipart(&self, request: GetMultipart) -> Result<Multipart> {
         let upload = self.upload(&request.name).await?;
         let parts = upload.numbered_parts(request.after, request.limit).await?;
-        Ok(upload.to_multipart(request.name, parts))
+        Ok(upload.to_multipart(parts))
     }
 
     /// Lists the caller's unfinished uploads.
-    pub async fn multiparts(&self) -> Result<Vec<Multipart>> {
+    pub async fn multiparts(&self) -> Result<Vec<(UploadName, Multipart)>> {
         self.files
             .numbered_uploads(&format!("{}/", self.path.trim_end_matches('/')))
             .await
@@ -57,20 +58,26 @@ impl Bucket {
             description,
         } = request;
         check_size(&name.key, size)?;
+check_count("part", number.wrapping_sub(1) as usize, PARTS_MAX - 1)?;
         let total = self.upload(&name).await?.size_with(number, size).await?;
-        self.check_put(&name.key, &Condition::default(), total)
+        // The storage quota already counts the earlier parts.
+let credit = self.files.zone.quotas.storage.credit(total - size);
+self.check_put(&name.key, &Condition::default(), total)
             .await?;
+drop(credit);
         let (bucket, zone) = (self.clone(), &self.files.zone);
         let attempt = zone.inos.next(&*zone.metastore).await?;
         self.uninterrupted(Box::pin(async move {
             let stored = async {
-                bucket.files.store_numbered(name.id, attempt, body).await?;
+                bucket.files.store_numbered(name.id, attempt, size, body.0).await?;
+let description = arrived(&description)?;
+check_count("bytes", description.etag.len() + description.details.len(), PART_DESCRIPTION_BYTES_MAX)?;
                 let part = Part {
                     number,
                     attempt,
                     size,
                     modified: bucket.files.now(),
-                    description: arrived(&description)?,
+                    description,
                 };
                 bucket
                     .upload(&name)
@@ -96,29 +103,21 @@ impl Bucket {
 
     /// Joins the parts, and writes the object in one commit.
     pub async fn complete_multipart(&self, request: CompleteMultipart) -> Result<Object> {
-        let (
-            bucket,
-            CompleteMultipart {
-                name,
-                parts,
-                description,
-                condition,
-            },
-        ) = (self.clone(), request);
+        let CompleteMultipart { name, parts, description, condition } = request;
+let mut bucket = self.clone();
         self.uninterrupted(Box::pin(async move {
             let mut upload = bucket.upload(&name).await?;
-            if let Some(version) = upload.completed_as(&description.etag) {
+            if let Some(revision) = upload.completed_as(&description.etag).await? {
+let version = if bucket.shows_versions { VersionId::Revision(revision) } else { VersionId::Null };
                 return Ok(Object {
                     version,
                     description,
                     ..Object::default()
                 });
             }
-            let (size, etag) = (
-                parts.iter().map(|it| it.size).sum(),
-                description.etag.clone(),
-            );
-            let content = ObjectContent::Streamed(upload.join(parts).await?, Some(size));
+            let (size, body) = upload.join(parts).await?;
+let content = ObjectContent::Streamed(Body(body), Some(size));
+bucket.files.note = Some(Arc::new(upload.completion(&description.etag)));
             // The parts are about to be removed, so they must not count in addition to the file.
             let _credit = bucket.files.zone.quotas.storage.credit(size);
             let _buffers = nexus_resources::memory::reserve(size.min(JOIN_BYTES)).await?;
@@ -130,7 +129,7 @@ impl Bucket {
                     condition,
                 })
                 .await?;
-            upload.note_completed(etag, object.version).await;
+            upload.note_written().await;
             Ok(object)
         }))
         .await

@@ -11,10 +11,10 @@ use super::bucket::{Bucket, check_stays_in_zone, inode_of, no_key};
 use super::description::{object_of, stored_for};
 use super::versions::History;
 use crate::cache::CachedInode;
-use crate::read::{cut, was_replaced};
+use crate::read::was_replaced;
 use crate::resolve::ResolvedPath;
 use crate::steps::TORN_MAX;
-use crate::types::objects::{Object, ObjectName, OpenedObject, ReadObject, S3_CODE, VersionId};
+use crate::types::objects::{Body, Object, ObjectName, OpenedObject, ReadObject, S3_CODE, VersionId};
 
 /// An object that the caller may read.
 pub(super) struct Found {
@@ -42,20 +42,20 @@ impl Bucket {
             state,
             ..
         } = self.find(&request.0).await?;
-        let Some((state, range)) = state.zip((request.1)(&object)) else {
-            return Ok(OpenedObject { object, body: None });
+        let Some((state, range)) = state.zip(request.1.clone()) else {
+            return Ok(OpenedObject { object, range: None, body: Body::default() });
         };
-        let (caller, range) = (&self.files.caller, cut(Some(range), object.size, &path)?);
-        let length = range.end - range.start;
+        let (caller, end) = (&self.files.caller, range.end.min(object.size));
+let range = range.start.min(end)..end;
         let body: ByteStream = if state.record.is_dir() {
             Box::pin(futures::stream::empty())
         } else {
             caller.intercept_read(&path, object.size).await?;
-            caller.while_in_force(caller.tree.content.stream(&state.record, range).await?)
+            caller.while_in_force(caller.tree.content.stream(&state.record, range.clone()).await?)
         };
         Ok(OpenedObject {
             object,
-            body: Some((length, body)),
+            range: Some(range), body: Body(body),
         })
     }
 

@@ -12,7 +12,7 @@ use super::bucket::{Bucket, check_stays_in_zone, inode_of, no_key};
 use super::description::{DESCRIPTION_KEY, IMPLIED_KEY, arrived, check, encode, guarded_object};
 use crate::cache::CachedInode;
 use crate::content::{Stored, check_file_size};
-use crate::etag::Etag;
+
 use crate::lineage::{Origin, Source, SourceKind};
 use crate::resolve::{End, ResolvedPath};
 use crate::steps::{ATTEMPTS_MAX, CustomStep, Step, put_metadata, set_metadata_of};
@@ -54,7 +54,7 @@ impl Bucket {
             }
             ObjectContent::Streamed(body, size) => {
                 self.check_put(&key, &condition, size.unwrap_or(0)).await?;
-                let body = self.files.within_quotas(&self.path_of(&key)?, body).await?;
+                let body = self.files.within_quotas(&self.path_of(&key)?, body.0).await?;
                 (store.store_stream(body, Durability::Sync).await?, None)
             }
             ObjectContent::Shared(bucket, name, hash) => {
@@ -92,7 +92,7 @@ impl Bucket {
             version,
             is_latest: true,
             is_delete_marker: false,
-            content: stat.etag,
+            content: stat.etag.map(|it| it.to_string()),
             size: stat.size,
             modified: stat.modified,
             owner: stat.owner,
@@ -122,7 +122,7 @@ impl Bucket {
         &self,
         bucket: &str,
         name: &ObjectName,
-        hash: Etag,
+        hash: String,
     ) -> Result<(Stored, Option<Source>)> {
         let found = Self::open(&self.files, bucket).await?.find(name).await?;
         let state = found.state.filter(|_| found.object.content == Some(hash));

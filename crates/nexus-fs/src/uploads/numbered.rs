@@ -9,14 +9,15 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
 use nexus_kernel::{ByteStream, Error, KeyRange, Op, Result, Scan, Timestamp};
+use nexus_tree::journal::Note;
 use serde::{Deserialize, Serialize};
 
 use super::parts::{PART_BYTES, Parts};
-use super::{Numbered, PART_ROWS, Upload, UploadRecord, check_sizes, check_total, parse_name};
+use super::{ PART_ROWS, Upload, UploadRecord, check_sizes, check_total, parse_name};
 use crate::keys;
 use crate::records::unreadable;
 use crate::session::Session;
-use crate::types::objects::{Description, Multipart, Part, S3_CODE, UploadName, VersionId};
+use crate::types::objects::{Description, Multipart, Part, S3_CODE, UploadName};
 
 /// The number of rows that are read at a time.
 const PAGE: usize = 500;
@@ -35,11 +36,8 @@ struct PartRecord {
 impl Session {
     pub(crate) async fn begin_numbered(&self, path: &str, about: String) -> Result<u64> {
         check_sizes(0, &about)?;
-        let numbered = Numbered {
-            begun: self.now().0,
-            completed: None,
-        };
-        Ok(self.create_upload(path, 0, about, Some(numbered)).await?.id)
+        
+        Ok(self.create_upload(path, 0, about, Some(self.now().0)).await?.id)
     }
 
     /// Locks an upload that the caller began for `path`.
@@ -51,7 +49,7 @@ impl Session {
     }
 
     /// Lists the caller's unfinished uploads whose paths start with `prefix`.
-    pub(crate) async fn numbered_uploads(&self, prefix: &str) -> Result<Vec<Multipart>> {
+    pub(crate) async fn numbered_uploads(&self, prefix: &str) -> Result<Vec<(UploadName, Multipart)>> {
         let mut found = Vec::new();
         for (record, name) in self.own_uploads().await? {
             if let Some(key) = self
@@ -59,16 +57,11 @@ impl Session {
                 .and_then(|it| it.strip_prefix(prefix))
                 && !record.written
             {
-                found.push(record.to_multipart(
-                    UploadName {
-                        key: key.to_owned(),
-                        id: parse_name(&name)?.1,
-                    },
-                    Vec::new(),
-                ));
+                let name = UploadName { key: key.to_owned(), id: parse_name(&name)?.1 };
+found.push((name, record.to_multipart(Vec::new())));
             }
         }
-        found.sort_by(|a, b| (&a.name.key, a.name.id).cmp(&(&b.name.key, b.name.id)));
+        
         Ok(found)
     }
 
@@ -89,13 +82,13 @@ impl Session {
     pub(crate) async fn store_numbered(
         &self,
         id: u64,
-        attempt: u64,
-        body: ByteStream,
+        attempt: u64, size: u64, body: ByteStream,
     ) -> Result<()> {
         let (parts, mut body) = (self.attempt(id, attempt), self.caller.while_in_force(body));
         let (mut buffer, mut start) = (BytesMut::new(), 0);
         while let Some(mut piece) = body.next().await.transpose()? {
-            while buffer.len() + piece.len() >= PART_BYTES {
+            if start + (buffer.len() + piece.len()) as u64 > size { return Err(wrong_size()); }
+while buffer.len() + piece.len() >= PART_BYTES {
                 buffer.extend_from_slice(&piece.split_to(PART_BYTES - buffer.len()));
                 parts.put(start, buffer.split().freeze()).await?;
                 buffer.reserve(PART_BYTES);
@@ -103,7 +96,7 @@ impl Session {
             }
             buffer.extend_from_slice(&piece);
         }
-        if buffer.is_empty() {
+        if start + buffer.len() as u64 != size { Err(wrong_size()) } else if buffer.is_empty() {
             Ok(())
         } else {
             parts.put(start, buffer.freeze()).await
@@ -121,10 +114,9 @@ impl Session {
 }
 
 impl UploadRecord {
-    fn to_multipart(&self, name: UploadName, parts: Vec<Part>) -> Multipart {
-        let begun = Timestamp(self.numbered.as_ref().map_or(0, |it| it.begun));
+    fn to_multipart(&self, parts: Vec<Part>) -> Multipart {
+        let begun = Timestamp(self.numbered.unwrap_or(0));
         Multipart {
-            name,
             begun,
             about: self.about.clone(),
             is_complete: self.written,
@@ -135,8 +127,8 @@ impl UploadRecord {
 
 #[nexus_macros::declare_send]
 impl Upload {
-    pub(crate) fn to_multipart(&self, name: UploadName, parts: Vec<Part>) -> Multipart {
-        self.kept.to_multipart(name, parts)
+    pub(crate) fn to_multipart(&self, parts: Vec<Part>) -> Multipart {
+        self.kept.to_multipart( parts)
     }
 
     pub(crate) fn check_unfinished(&self) -> Result<()> {
@@ -239,16 +231,15 @@ impl Upload {
         Ok(replaced.map(|it| it.attempt))
     }
 
-    /// Streams the bytes of these parts.
-    pub(crate) async fn join(&self, parts: Vec<Part>) -> Result<ByteStream> {
+    /// Returns the size and the bytes of these parts.
+    pub(crate) async fn join(&self, parts: Vec<Part>) -> Result<(u64, ByteStream)> {
         self.check_unfinished()?;
-        let stored: HashSet<u64> = self
+        let mut stored: HashSet<(u64, u64)> = self
             .numbered_parts(0, usize::MAX)
             .await?
             .iter()
-            .map(|it| it.attempt)
-            .collect();
-        if let Some(part) = parts.iter().find(|it| !stored.contains(&it.attempt)) {
+            .map(|it| (it.attempt, it.size)).collect();
+        if let Some(part) = parts.iter().find(|it| !stored.remove(&(it.attempt, it.size))) {
             return Err(
                 Error::invalid("a part was uploaded again meanwhile; use its new ETag")
                     .with("part", part.number)
@@ -256,24 +247,26 @@ impl Upload {
             );
         }
         let (files, id) = (self.session.clone(), self.id);
-        Ok(stream::iter(parts)
-            .flat_map(move |part| files.attempt(id, part.attempt).read(part.size))
-            .boxed())
-    }
-
-    /// Returns the version that the upload has written, if that has this ETag.
-    pub(crate) fn completed_as(&self, etag: &str) -> Option<VersionId> {
-        let (written, version) = self.kept.numbered.as_ref()?.completed.as_ref()?;
-        (written == etag).then(|| version.map_or(VersionId::Null, VersionId::Revision))
-    }
-
-    pub(crate) async fn note_completed(&mut self, etag: String, version: VersionId) {
-        if let Some(numbered) = &mut self.kept.numbered {
-            numbered.completed = Some((etag, version.revision()));
-        }
-        self.note_written().await;
-    }
+        let size = parts.iter().map(|it| it.size).sum();
+let body = stream::iter(parts).flat_map(move |part| files.attempt(id, part.attempt).read(part.size));
+Ok((size, body.boxed()))
 }
+
+/// Returns the row that the commit of the object also writes, so that it is applied only once.
+/// It takes the unused part number 0.
+pub(crate) fn completion(&self, etag: &str) -> Note {
+Note { key: self.part_row(0), value: etag.to_owned().into() }
+}
+
+/// Returns the revision at which the upload was completed, if it was. The ETag must be the same.
+pub(crate) async fn completed_as(&mut self, etag: &str) -> Result<Option<u64>> {
+let Some(row) = self.session.zone.first_row(KeyRange::prefix(self.part_row(0))).await? else { return Ok(None) };
+if !self.kept.written { self.note_written().await; }
+if row.value.bytes == etag { Ok(Some(row.value.revision.0)) } else { Err(no_upload()) }
+}
+}
+
+fn wrong_size() -> Error { Error::invalid("the part does not have its announced size; send it again") }
 
 fn no_upload() -> Error {
     Error::not_found(

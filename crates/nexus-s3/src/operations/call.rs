@@ -9,16 +9,15 @@ use http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use nexus_api::{GetMetadata, SetMetadata, Stat, StatPath, ask};
 use nexus_dispatch::requests::InBucket;
 use nexus_dispatch::{Request, ZoneClient};
-use nexus_types::objects::{Condition, Object, ObjectName, VersionId};
+use nexus_types::objects::{Condition, Object, ObjectName, PAGE_MAX, VersionId};
 use percent_encoding::percent_decode_str;
 use s3s::dto::{ETag, ETagCondition, Owner, Timestamp};
-use s3s::{Body, HttpResponse, S3Response, S3Result, TrailingHeaders, s3_error};
+use s3s::{Body, HttpResponse, S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
 
 use super::errors::{of_bucket, to_s3};
+use super::recording::Recording;
 use super::refusals;
 
-/// The most entries in a page, and the most keys in a batch.
-pub(super) const PAGE_MAX: usize = 1_000;
 pub(super) const KEY_BYTES_MAX: usize = 1_024;
 const SETTING_BYTES_MAX: usize = 64 << 10;
 
@@ -32,11 +31,11 @@ pub(crate) struct Buckets {
 }
 
 /// One request, without its input.
+#[derive(Clone)]
 pub(super) struct Call {
     pub buckets: Buckets,
     pub headers: HeaderMap,
-    /// The `x-amz-` parameters of the query, where presigned URLs put headers.
-    pub parameters: Vec<(String, String)>,
+
     pub trailers: Option<TrailingHeaders>,
     /// Response headers for which the output has no field.
     pub extra: HeaderMap,
@@ -48,32 +47,39 @@ pub(super) struct Call {
 pub(super) struct Document(pub String);
 
 impl Call {
-    pub(super) fn new(
+    /// Checks a request for an operation, and separates its input.
+    pub(super) fn of<T>(operation: &str, request: S3Request<T>) -> S3Result<(Self, T)> {
+        let call = Self::new(
+            operation,
+            request.extensions,
+            request.headers,
+            &request.uri,
+            request.trailing_headers,
+        )?;
+        Ok((call, request.input))
+    }
+
+    fn new(
+        operation: &str,
         mut extensions: Extensions,
         headers: HeaderMap,
         uri: &Uri,
         trailers: Option<TrailingHeaders>,
     ) -> S3Result<Self> {
         let buckets = extensions.remove().ok_or_else(|| s3_error!(AccessDenied))?;
-        let parameters = pairs(uri.query().unwrap_or_default())
-            .map(|(name, value)| (name.to_ascii_lowercase(), value));
-        let parameters = Vec::from_iter(parameters.filter(|it| it.0.starts_with("x-amz-")));
-        headers
-            .iter()
-            .try_for_each(|(name, value)| refusals::check(name.as_str(), value.as_bytes()))?;
-        for (name, value) in &parameters {
-            if name.starts_with("x-amz-copy-source") {
-                return Err(s3_error!(
-                    NotImplemented,
-                    "the source of a copy cannot be in the query; send it as a header"
-                ));
-            }
-            refusals::check(name, value.as_bytes())?;
+        for (name, value) in pairs(uri.query().unwrap_or_default()) {
+            refusals::check_parameter(operation, &name, &value)?;
+            refusals::check(&name, value.as_bytes())?;
+        }
+        for (name, value) in &headers {
+            refusals::check(name.as_str(), value.as_bytes())?;
+        }
+        if let Some(recording) = extensions.remove::<Recording>() {
+            recording.check(operation, &headers)?;
         }
         Ok(Self {
             buckets,
             headers,
-            parameters,
             trailers,
             extra: HeaderMap::new(),
             document: None,
@@ -186,10 +192,21 @@ pub(crate) fn finish(response: &mut HttpResponse) {
     if let Some(Document(text)) = response.extensions_mut().remove() {
         *response.body_mut() = Body::from(text);
     }
+    // A form that breaks its policy is denied. `s3s` calls the policy invalid.
+    if response.status() == StatusCode::BAD_REQUEST
+        && let Some(body) = response.body().bytes()
+        && let Ok(text) = str::from_utf8(&body)
+        && ["<Message>Policy condition", "<Message>Bucket in form field"]
+            .iter()
+            .any(|it| text.contains(it))
+    {
+        *response.status_mut() = StatusCode::FORBIDDEN;
+        *response.body_mut() = Body::from(text.replace("InvalidPolicyDocument", "AccessDenied"));
+    }
     match response.status() {
         StatusCode::NOT_MODIFIED => *response.body_mut() = Body::empty(),
         StatusCode::OK if response.headers().contains_key(CONTENT_RANGE) => {
-            *response.status_mut() = StatusCode::PARTIAL_CONTENT
+            *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
         status if status.is_client_error() => {
             response
@@ -264,7 +281,12 @@ pub(super) fn version_of(object: &Object) -> Option<String> {
 }
 
 pub(super) fn etag_of(object: &Object) -> Option<ETag> {
-    Some(ETag::Strong(object.description.etag.clone()))
+    etag(&object.description.etag)
+}
+
+/// `s3s` does not escape an ETag, which may come from a peer.
+pub(super) fn etag(text: &str) -> Option<ETag> {
+    Some(ETag::Strong(text.replace(['<', '>', '&', '"'], "")))
 }
 
 /// Rounds down to seconds, so that listings, headers and conditions agree.

@@ -6,13 +6,12 @@ use nexus_dispatch::requests::InBucket;
 use nexus_kernel::ByteStream;
 use nexus_types::objects::{Object, ObjectContent, ObjectName, OpenedObject, PutObject};
 use s3s::dto::{
-    CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopyPartResult, CopySource, ETag,
-    ETagCondition, Range, UploadPartCopyInput, UploadPartCopyOutput,
+    CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopyPartResult, CopySource, ETagCondition, Range, UploadPartCopyInput, UploadPartCopyOutput,
 };
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
 use super::body::Announced;
-use super::call::{Call, etag_of, object_name, time, version_of};
+use super::call::{Call, etag, etag_of, header_map, object_name, time, version_of};
 use super::checksums::{Algorithm, Checksum, checksum_fields};
 use super::details::{Details, take_details};
 use super::errors::to_s3;
@@ -53,23 +52,25 @@ pub(super) async fn object(
         .map(|it| Algorithm::named(it.as_str()))
         .transpose()?;
     let mut details = Details::of(&original.description);
+let is_in_place = source.bucket == input.bucket && source.name.key == input.key && source.name.version.is_none();
+if is_in_place && call.header("if-match").is_none() {
+// The copy must not revert a concurrent write.
+call.headers.extend(header_map(&[("if-match", &original.description.etag)]));
+}
     if replaces(call, "x-amz-metadata-directive")? {
         let Details {
             headers,
             expires,
             metadata,
             ..
-        } = take_details!(call, input)?;
+        } = take_details!(input)?;
         details = Details {
             headers,
             expires,
             metadata,
             ..details
         };
-    } else if source.bucket == input.bucket
-        && source.name.key == input.key
-        && source.name.version.is_none()
-        && algorithm.is_none()
+    } else if is_in_place && algorithm.is_none()
     {
         return Err(s3_error!(
             InvalidRequest,
@@ -77,7 +78,7 @@ pub(super) async fn object(
         ));
     }
     let tags = match replaces(call, "x-amz-tagging-directive")? {
-        true => tags::of_header(call, input.tagging.as_deref())?,
+        true => tags::of_header(input.tagging.as_deref())?,
         false => original.description.tags.clone(),
     };
     let announced = Announced {
@@ -150,7 +151,7 @@ pub(super) async fn part(
         ..Default::default()
     };
     checksum_fields!(result).set(Details::of(&part.description).checksum);
-    result.e_tag = Some(ETag::Strong(part.description.etag));
+    result.e_tag = etag(&part.description.etag);
     Ok(UploadPartCopyOutput {
         copy_part_result: Some(result),
         copy_source_version_id: version_of(&original),
@@ -193,9 +194,8 @@ impl Source {
     }
 
     async fn read(&self, call: &Call) -> S3Result<(Object, u64, ByteStream)> {
-        let OpenedObject { object, body } = self.find(call, true).await?;
-        let (size, body) = body.ok_or_else(precondition_failed)?;
-        Ok((object, size, body))
+        let OpenedObject { object, range, body } = self.find(call, true).await?;
+Ok((object, range.map_or(0, |it| it.end - it.start), body.0))
     }
 
     /// Shares the content, unless it needs a new checksum or lies in another zone or store.
@@ -211,7 +211,7 @@ impl Source {
             announced.details.checksum.as_ref().map(|it| it.0),
         );
         announced.algorithm = announced.algorithm.or(stored);
-        if let Some(hash) = original.content.filter(|_| announced.algorithm == stored) {
+        if let Some(hash) = original.content.clone().filter(|_| announced.algorithm == stored) {
             let description = announced
                 .details
                 .describe(original.description.etag.clone(), announced.tags.clone());

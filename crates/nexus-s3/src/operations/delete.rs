@@ -1,13 +1,13 @@
 //! `DeleteObject` and `DeleteObjects`.
 
-use nexus_types::objects::{Condition, DeleteObjects, ObjectName};
+use nexus_types::objects::{Condition, DeleteObjects, ObjectName, PAGE_MAX};
 use s3s::dto::{
     self, DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput,
     DeletedObject, ObjectIdentifier,
 };
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::call::{Call, PAGE_MAX, object_name};
+use super::call::{Call, object_name};
 use super::errors::to_s3;
 
 pub(super) async fn one(call: &mut Call, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use http::HeaderValue;
-use nexus_types::objects::Description;
+use nexus_types::objects::{Description, PARTS_MAX};
 use s3s::dto::Timestamp;
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
-use super::call::Call;
+
 use super::checksums::Checksum;
 
 /// The most bytes in the names and values of user metadata, and in the content headers.
 const METADATA_BYTES_MAX: usize = 2 << 10;
-pub(super) const PARTS_MAX: usize = 10_000;
+
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -36,9 +36,8 @@ pub(super) struct Details {
 
 /// Takes the [`Details`] out of the input of any operation that creates an object.
 macro_rules! take_details {
-    ($call:expr, $input:expr) => {
+    ($input:expr) => {
         $crate::operations::details::Details::new(
-            $call,
             [
                 ("cache-control", $input.cache_control.take()),
                 ("content-disposition", $input.content_disposition.take()),
@@ -56,10 +55,10 @@ pub(super) use take_details;
 
 impl Details {
     pub(super) fn new(
-        call: &Call,
+        
         given: [(&str, Option<String>); 5],
         expires: Option<Timestamp>,
-        mut metadata: BTreeMap<String, String>,
+        metadata: BTreeMap<String, String>,
     ) -> S3Result<Self> {
         let mut headers = BTreeMap::new();
         for (name, value) in given {
@@ -72,12 +71,6 @@ impl Details {
                 headers.insert(name.to_owned(), value);
             }
         }
-        let in_query = call.parameters.iter();
-        metadata.extend(
-            in_query.filter_map(|it| {
-                Some((it.0.strip_prefix("x-amz-meta-")?.to_owned(), it.1.clone()))
-            }),
-        );
         for map in [&headers, &metadata] {
             if map.iter().map(|it| it.0.len() + it.1.len()).sum::<usize>() > METADATA_BYTES_MAX {
                 return Err(s3_error!(
@@ -85,7 +78,7 @@ impl Details {
                     "user metadata and content headers can each have at most 2 KiB"
                 ));
             }
-            // Forms and queries can hold text that a response could not return.
+            // Forms can hold text that a response could not return.
             if map.iter().any(|it| {
                 it.0.parse::<http::HeaderName>().is_err() || HeaderValue::from_str(it.1).is_err()
             }) {

@@ -105,23 +105,10 @@ pub(super) async fn versions(
         input.encoding_type.as_ref(),
     )?;
     let marker = input.key_marker.unwrap_or_default();
-    let request = query.after(
-        &marker,
-        input
-            .version_id_marker
-            .as_deref()
-            .filter(|it| !it.is_empty()),
-    )?;
-    let page = call
-        .buckets
-        .send(
-            &input.bucket,
-            ListObjects {
-                versions: true,
-                ..request
-            },
-        )
-        .await?;
+    let version = input.version_id_marker.unwrap_or_default();
+let mut request = query.after(&marker, Some(&*version).filter(|it| !it.is_empty()))?;
+request.versions = true;
+let page = call.buckets.send(&input.bucket, request).await?;
     let (mut versions, mut markers, mut last_version) = (Vec::new(), Vec::new(), None);
     for (key, object) in &page.entries {
         let version_id = object
@@ -164,7 +151,7 @@ pub(super) async fn versions(
         max_keys: Some(query.limit as i32),
         is_truncated: Some(page.is_truncated),
         key_marker: query.show(&marker),
-        version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
+        version_id_marker: Some(version),
         next_key_marker: last_key(&page).and_then(|key| query.show(key)),
         next_version_id_marker: last_version.filter(|_| page.is_truncated),
         common_prefixes: Some(query.prefixes(&page)),
@@ -189,14 +176,15 @@ pub(super) async fn uploads(
         .upload_id_marker
         .as_ref()
         .and_then(|it| it.parse().ok());
-    let (all, request) = (
+    let (mut all, request) = (
         call.buckets.send(&input.bucket, ListMultiparts).await?,
         query.after("", None)?,
     );
     let (mut uploads, mut prefixes, mut is_truncated) = (Vec::new(), Vec::new(), false);
     let mut last = (marker.as_str(), id.unwrap_or(u64::MAX));
-    for upload in &all {
-        let (key, id) = (upload.name.key.as_str(), upload.name.id);
+    all.sort_by(|a, b| a.0.cmp(&b.0));
+for (name, upload) in &all {
+        let (key, id) = (name.key.as_str(), name.id);
         let common = request.common_prefix(key);
         let position = common.map_or((key, id), |common| (common, 0));
         if position <= last || !key.starts_with(&query.prefix) {
@@ -266,7 +254,7 @@ impl Query {
             prefix: self.prefix.clone(),
             delimiter: self.delimiter.clone(),
             after,
-            versions: false,
+            versions: false, base: String::new(),
             limit: self.limit,
         })
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use nexus_kernel::ByteStream;
-use nexus_types::objects::{
+use nexus_types::objects::{Body, PARTS_MAX, 
     AbortMultipart, BeginMultipart, CompleteMultipart, GetMultipart, Multipart, Part, PutPart,
     UploadName,
 };
@@ -14,9 +14,9 @@ use s3s::{S3Error, S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
 use super::body::{Announced, incoming};
-use super::call::{Call, etag_of, owner, page_size, time, version_of};
+use super::call::{Call, etag, etag_of, owner, page_size, time, version_of};
 use super::checksums::{self, Algorithm, Checksum, checksum_fields};
-use super::details::{Details, PARTS_MAX, json, take_details};
+use super::details::{Details, json, take_details};
 use super::tags;
 
 /// The minimum size of every part but the last.
@@ -59,25 +59,20 @@ pub(super) async fn create(
         }
     };
     let plan = Plan {
-        details: take_details!(call, input)?,
-        tags: tags::of_header(call, input.tagging.as_deref())?,
+        details: take_details!(input)?,
+        tags: tags::of_header(input.tagging.as_deref())?,
         algorithm,
         is_full_object,
     };
-    let name = call
-        .buckets
-        .send(
-            &input.bucket,
-            BeginMultipart {
-                key: input.key,
+    let id = call.buckets.send(&input.bucket, BeginMultipart { key: input.key.clone(),
                 about: json(&plan),
             },
         )
         .await?;
     Ok(CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
-        key: Some(name.key),
-        upload_id: Some(name.id.to_string()),
+        key: Some(input.key),
+        upload_id: Some(id.to_string()),
         checksum_algorithm: input.checksum_algorithm,
         checksum_type: plan.kind(),
         ..Default::default()
@@ -106,7 +101,7 @@ pub(super) async fn upload_part(
     )
     .await?;
     let mut output = UploadPartOutput {
-        e_tag: Some(ETag::Strong(part.description.etag.clone())),
+        e_tag: etag(&part.description.etag),
         ..Default::default()
     };
     checksum_fields!(output).set(checksum_of(&part));
@@ -130,16 +125,7 @@ pub(super) async fn store(
     let size = announced
         .size
         .ok_or_else(|| s3_error!(MissingContentLength, "a part needs a Content-Length"))?;
-    let upload = call
-        .buckets
-        .send(
-            bucket,
-            GetMultipart {
-                name,
-                after: 0,
-                limit: 0,
-            },
-        )
+    let upload = find(call, bucket, &name, 0, 0)
         .await?;
     if let Some(algorithm) = Plan::of(&upload)?.algorithm {
         announced.require(algorithm)?;
@@ -149,11 +135,9 @@ pub(super) async fn store(
         .send(
             bucket,
             PutPart {
-                name: upload.name,
+                name,
                 number: number as u32,
-                size,
-                body,
-                description,
+                size, body: Body(body), description,
             },
         )
         .await
@@ -168,16 +152,7 @@ pub(super) async fn list_parts(
         page_size(input.max_parts)?,
     );
     let after = input.part_number_marker.unwrap_or(0).max(0);
-    let upload = call
-        .buckets
-        .send(
-            &input.bucket,
-            GetMultipart {
-                name,
-                after: after as u32,
-                limit: limit + 1,
-            },
-        )
+    let upload = find(call, &input.bucket, &name, after as u32, limit + 1)
         .await?;
     if upload.is_complete {
         return Err(s3_error!(NoSuchUpload, "the upload is already complete"));
@@ -185,7 +160,7 @@ pub(super) async fn list_parts(
     let plan = Plan::of(&upload)?;
     let parts = Vec::from_iter(upload.parts.iter().take(limit).map(|part| {
         let mut listed = dto::Part {
-            e_tag: Some(ETag::Strong(part.description.etag.clone())),
+            e_tag: etag(&part.description.etag),
             last_modified: time(part.modified),
             part_number: Some(part.number as i32),
             size: Some(part.size as i64),
@@ -213,21 +188,19 @@ pub(super) async fn list_parts(
     })
 }
 
-pub(super) async fn complete(
-    call: &mut Call,
+pub(super) async fn complete(call: &mut Call, input: CompleteMultipartUploadInput) -> S3Result<CompleteMultipartUploadOutput> {
+let mut joining = join(call.clone(), input).boxed();
+match tokio::time::timeout(PATIENCE, &mut joining).await {
+Ok(completed) => completed,
+Err(_) => Ok(CompleteMultipartUploadOutput { future: Some(joining), ..Default::default() }),
+}
+}
+
+async fn join(call: Call,
     mut input: CompleteMultipartUploadInput,
 ) -> S3Result<CompleteMultipartUploadOutput> {
     let name = upload_name(&input.key, &input.upload_id)?;
-    let upload = call
-        .buckets
-        .send(
-            &input.bucket,
-            GetMultipart {
-                name,
-                after: 0,
-                limit: PARTS_MAX,
-            },
-        )
+    let upload = find(&call, &input.bucket, &name, 0, PARTS_MAX)
         .await?;
     let parts = choose(
         &upload.parts,
@@ -270,21 +243,11 @@ pub(super) async fn complete(
             "the parts do not match the checksum of the object, or its type"
         ));
     }
-    let digests = Vec::from_iter(
-        parts
-            .iter()
-            .flat_map(|it| hex::decode(&it.description.etag).unwrap_or_default()),
-    );
-    let etag = format!("{}-{}", hex::encode(Md5::checksum(&digests)), parts.len());
+    
     let request = CompleteMultipart {
-        name: upload.name,
-        parts,
-        description: plan.details.describe(etag, plan.tags),
-        condition: call.condition()?,
+        description: plan.details.describe(joined_etag(&parts), plan.tags), name, parts, condition: call.condition()?,
     };
-    let buckets = call.buckets.clone();
-    let mut completing = async move {
-        let object = buckets.send(&input.bucket, request).await?;
+    let object = call.buckets.send(&input.bucket, request).await?;
         let checksum = Details::of(&object.description).checksum;
         let mut output = CompleteMultipartUploadOutput {
             location: Some(format!("/{}/{}", input.bucket, input.key)),
@@ -296,16 +259,7 @@ pub(super) async fn complete(
             ..Default::default()
         };
         checksum_fields!(output).set(checksum);
-        Ok::<_, S3Error>(output)
-    }
-    .boxed();
-    match tokio::time::timeout(PATIENCE, &mut completing).await {
-        Ok(completed) => completed,
-        Err(_) => Ok(CompleteMultipartUploadOutput {
-            future: Some(completing),
-            ..Default::default()
-        }),
-    }
+        Ok(output)
 }
 
 pub(super) async fn abort(
@@ -372,6 +326,16 @@ fn choose(stored: &[Part], listed: Vec<CompletedPart>) -> S3Result<Vec<Part>> {
         ));
     }
     Ok(chosen)
+}
+
+async fn find(call: &Call, bucket: &str, name: &UploadName, after: u32, limit: usize) -> S3Result<Multipart> {
+let name = name.clone();
+call.buckets.send(bucket, GetMultipart { name, after, limit }).await
+}
+
+fn joined_etag(parts: &[Part]) -> String {
+let digests = Vec::from_iter(parts.iter().flat_map(|it| hex::decode(&it.description.etag).unwrap_or_default()));
+format!("{}-{}", hex::encode(Md5::checksum(&digests)), parts.len())
 }
 
 fn checksum_of(part: &Part) -> Option<Checksum> {

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use futures::StreamExt;
 use nexus_kernel::ByteStream;
-use nexus_types::objects::{Object, ObjectName, OpenedObject, ReadObject, SelectRange};
+use nexus_types::objects::{Object, ObjectName, OpenedObject, ReadObject};
 use s3s::dto::{
     self, ETagCondition, GetObjectAttributesInput, GetObjectAttributesOutput,
     GetObjectAttributesParts, GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput,
@@ -18,6 +18,9 @@ use super::call::{Call, Document, etag_of, header_map, object_name, page_size, t
 use super::checksums::{Checksum, checksum_fields};
 use super::details::Details;
 use super::tags;
+
+/// The most attempts to open a range that depends on the object.
+const OPENS_MAX: usize = 8;
 
 /// The conditions of a read, and the bytes that it asks for.
 #[derive(Clone, Default)]
@@ -46,7 +49,7 @@ macro_rules! serve {
         };
         let name = object_name(&$input.key, $input.version_id.as_deref())?;
         let select = $with_body.then(|| wanted.clone());
-        let OpenedObject { object, body } = open($call, &$input.bucket, name, select).await?;
+        let OpenedObject { object, body, .. } = open($call, &$input.bucket, name, select).await?;
         let (range, mut details) = (wanted.select(&object)?, Details::of(&object.description));
         let checksum = match (&range, wanted.part) {
             (None, _) => details.checksum.clone(),
@@ -96,7 +99,7 @@ macro_rules! serve {
 
 pub(super) async fn get(call: &mut Call, input: GetObjectInput) -> S3Result<GetObjectOutput> {
     let (mut output, body) = serve!(call, input, GetObjectOutput, true);
-    output.body = body.map(|it| outgoing(it.1));
+    output.body = Some(outgoing(body.0));
     Ok(output)
 }
 
@@ -111,17 +114,20 @@ pub(super) async fn open(
     name: ObjectName,
     wanted: Option<Wanted>,
 ) -> S3Result<OpenedObject> {
-    let names_version = name.version.is_some();
-    let select: SelectRange = Box::new(move |object| {
-        Some(
-            wanted
-                .as_ref()?
-                .select(object)
-                .ok()?
-                .unwrap_or(0..object.size),
-        )
-    });
-    let opened = call.buckets.send(bucket, ReadObject(name, select)).await?;
+    let mut range = wanted.as_ref().and_then(Wanted::likely_range);
+for _ in 0..OPENS_MAX {
+let opened = read(call, bucket, ReadObject(name.clone(), range)).await?;
+// The caller reports why the object is not as wanted.
+let selected = wanted.as_ref().and_then(|it| it.select(&opened.object).ok());
+range = selected.map(|it| it.unwrap_or(0..u64::MAX));
+if range.as_ref().is_none_or(|it| opened.range == Some(it.start..it.end.min(opened.object.size))) { return Ok(opened); }
+}
+Err(s3_error!(SlowDown, "the object keeps changing its size; try again"))
+}
+
+async fn read(call: &Call, bucket: &str, request: ReadObject) -> S3Result<OpenedObject> {
+let names_version = request.0.version.is_some();
+let opened = call.buckets.send(bucket, request).await?;
     if !opened.object.is_delete_marker {
         return Ok(opened);
     }
@@ -144,6 +150,17 @@ pub(super) async fn open(
 }
 
 impl Wanted {
+/// Returns the range to open before the object is known, if there is a good guess.
+fn likely_range(&self) -> Option<Range<u64>> {
+match self.range {
+_ if self.part.is_some() || self.if_none_match.is_some() || self.if_modified_since.is_some() => None,
+Some(dto::Range::Suffix { .. }) => None,
+Some(range) => range.check(u64::MAX).ok(),
+None => Some(0..u64::MAX),
+}
+}
+
+
     /// Checks the conditions in the order of RFC 9110. Returns the range, unless it is everything.
     pub(super) fn select(&self, object: &Object) -> S3Result<Option<Range<u64>>> {
         let (etag, modified) = (&object.description.etag, time(object.modified));
@@ -263,14 +280,14 @@ pub(super) async fn attributes(
             "ETag" => output.e_tag = etag_of(&object),
             "ObjectSize" => output.object_size = Some(object.size as i64),
             "StorageClass" => {
-                output.storage_class = Some(StorageClass::from_static(StorageClass::STANDARD))
+                output.storage_class = Some(StorageClass::from_static(StorageClass::STANDARD));
             }
             "ObjectParts" => {
                 output.object_parts = parts(
                     &details,
                     input.part_number_marker,
                     page_size(input.max_parts)?,
-                )
+                );
             }
             "Checksum" => {
                 output.checksum = details.checksum.clone().map(|checksum| {
@@ -280,7 +297,7 @@ pub(super) async fn attributes(
                     };
                     checksum_fields!(all).set(Some(checksum));
                     all
-                })
+                });
             }
             other => {
                 return Err(s3_error!(

@@ -57,3 +57,23 @@ pub(super) fn no_acls() -> S3Error {
         "buckets have no ACLs; give access with `nexus share`, or with a presigned URL"
     )
 }
+
+/// `s3s` takes a request for a subresource that it does not know, such as `PUT key?annotation`, for
+/// one on the object or bucket itself. Those operations therefore refuse unknown parameters.
+pub(super) fn check_parameter(operation: &str, name: &str, value: &str) -> S3Result {
+    let is_known = match operation {
+        "put_object" | "post_object" | "copy_object" | "create_bucket" | "delete_bucket" => false,
+        "delete_object" => name == "versionId",
+        // A subresource has no value. Browsers and proxies add parameters of their own to reads.
+        "get_object" | "head_object" | "list_objects" => {
+            name != "uploadId" && (!value.is_empty() || ["prefix", "delimiter", "marker"].contains(&name))
+        }
+        _ => true,
+    };
+    let lower = name.to_ascii_lowercase();
+    let is_of_signature = ["awsaccesskeyid", "expires", "signature", "content-type", "content-md5"].contains(&&*lower);
+    if is_known || is_of_signature || lower.starts_with("x-") {
+        return Ok(());
+    }
+    Err(s3_error!(NotImplemented, "Nexus does not support {name:?} in this request"))
+}

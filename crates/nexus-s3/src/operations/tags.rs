@@ -83,13 +83,9 @@ pub(super) async fn untag_bucket(
 }
 
 /// Returns the stored form of the tags in `x-amz-tagging`.
-pub(super) fn of_header(call: &Call, header: Option<&str>) -> S3Result<String> {
-    let in_query = call
-        .parameters
-        .iter()
-        .find(|it| it.0 == "x-amz-tagging")
-        .map(|it| it.1.as_str());
-    let tags = pairs(header.or(in_query).unwrap_or_default()).map(tag);
+pub(super) fn of_header(header: Option<&str>) -> S3Result<String> {
+    
+    let tags = pairs(header.unwrap_or_default()).map(tag);
     encode(tags.collect(), OBJECT_TAGS_MAX)
 }
 

@@ -3,7 +3,7 @@
 use nexus_kernel::ByteStream;
 use nexus_types::objects::{Object, PutObject};
 use s3s::dto::{PostObjectInput, PostObjectOutput, PutObjectInput, PutObjectOutput};
-use s3s::post_policy::PostPolicyCondition;
+
 use s3s::{S3Result, s3_error};
 
 use super::body::{Announced, incoming};
@@ -11,14 +11,14 @@ use super::call::{Call, etag_of, object_name, version_of};
 use super::checksums::{Checksum, checksum_fields};
 use super::details::{Details, take_details};
 use super::errors::to_s3;
-use super::{refusals, tags};
+use super::tags;
 
 pub(super) async fn put(call: &mut Call, mut input: PutObjectInput) -> S3Result<PutObjectOutput> {
     let checksum = checksum_fields!(input).take()?;
     let md5 = call.header("content-md5");
     let mut announced = Announced::new(call, input.content_length, md5, checksum)?;
-    announced.details = take_details!(call, input)?;
-    announced.tags = tags::of_header(call, input.tagging.as_deref())?;
+    announced.details = take_details!(input)?;
+    announced.tags = tags::of_header(input.tagging.as_deref())?;
     let object = store(
         call,
         &input.bucket,
@@ -61,10 +61,11 @@ pub(super) async fn store(
 }
 
 pub(super) async fn post(call: &mut Call, mut form: PostObjectInput) -> S3Result<PostObjectOutput> {
-    check_form(&form)?;
-    // The headers describe the form and not the file in it, and the policy does not cover the query.
+    object_name(&form.key, None)?;
+if form.key.contains("${filename}") { return Err(s3_error!(NotImplemented, "Nexus does not substitute file names; put the whole key into the form")); }
+    // The headers describe the form and not the file in it.
     call.headers.clear();
-    call.parameters.clear();
+    
     let checksum = checksum_fields!(form).take()?;
     let mut announced = Announced::new(
         call,
@@ -72,8 +73,8 @@ pub(super) async fn post(call: &mut Call, mut form: PostObjectInput) -> S3Result
         form.content_md5.as_deref(),
         checksum,
     )?;
-    announced.details = take_details!(call, form)?;
-    announced.tags = tags::of_header(call, form.tagging.as_deref())?;
+    announced.details = take_details!(form)?;
+    announced.tags = tags::of_header(form.tagging.as_deref())?;
     let object = store(call, &form.bucket, form.key, announced, incoming(form.body)).await?;
     Ok(PostObjectOutput {
         e_tag: etag_of(&object),
@@ -82,38 +83,4 @@ pub(super) async fn post(call: &mut Call, mut form: PostObjectInput) -> S3Result
     })
 }
 
-/// `s3s` drops some fields of a form, but the policy must name all of them except encryption.
-fn check_form(form: &PostObjectInput) -> S3Result {
-    object_name(&form.key, None)?;
-    if form.key.contains("${filename}") {
-        return Err(s3_error!(
-            NotImplemented,
-            "Nexus does not substitute file names; put the whole key into the form"
-        ));
-    }
-    if form.server_side_encryption.is_some()
-        || form.sse_customer_algorithm.is_some()
-        || form.sse_customer_key.is_some()
-        || form.ssekms_key_id.is_some()
-    {
-        refusals::check("x-amz-server-side-encryption", b"")?;
-    }
-    for condition in form.policy.iter().flat_map(|it| &it.conditions) {
-        let (field, value) = match condition {
-            PostPolicyCondition::Eq { field, value } => (field.as_str(), value.as_str()),
-            PostPolicyCondition::StartsWith { field, .. } => (field.as_str(), "any"),
-            PostPolicyCondition::ContentLengthRange { .. } => continue,
-        };
-        match field {
-            "acl" => refusals::check("x-amz-acl", value.as_bytes())?,
-            "tagging" | "if-match" | "if-none-match" => {
-                return Err(s3_error!(
-                    NotImplemented,
-                    "Nexus does not support {field} in a form; use PutObject"
-                ));
-            }
-            _ => refusals::check(field, value.as_bytes())?,
-        }
-    }
-    Ok(())
-}
+

@@ -52,6 +52,7 @@ impl World {
 #[tokio::test]
 async fn codes_tokens_and_grants_expire() {
     let world = World::new().await;
+    world.clock.set(0);
     let (used, late) = (world.consent().await, world.consent().await);
     world.clock.set(299 * SECOND);
     let first = world.exchange(&used, Some("challenge")).await.unwrap();
@@ -74,6 +75,7 @@ async fn codes_tokens_and_grants_expire() {
 #[tokio::test]
 async fn a_replaced_refresh_token_revokes_the_grant_after_a_minute() {
     let world = World::new().await;
+    world.clock.set(0);
     let first = world
         .exchange(&world.consent().await, Some("challenge"))
         .await
