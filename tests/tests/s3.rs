@@ -3,10 +3,13 @@
 use nexus_tests::{binary, client_tool, run};
 
 fn pytest(files: &[&str]) {
-    let (folder, node) = (tempfile::tempdir().unwrap(), binary("nexus-node"));
+    let (folder, node) = (
+        tempfile::tempdir().expect("a temporary folder can be created"),
+        binary("nexus-node"),
+    );
     run(client_tool("pytest")
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/s3"))
-        .env("PROGRAMS", node.parent().unwrap())
+        .env("PROGRAMS", node.parent().expect("a program is in a folder"))
         .args([
             "-q",
             "--disable-plugin-autoload",

@@ -147,7 +147,7 @@ def test_no_operation_reveals_or_changes_a_private_directory(node, s3, bucket):
     eve = node.s3(node.credential(key=new_key(node, "eve")))
     for name in ["closed", MARKER]:
         s3.create_bucket(Bucket=name)
-    node.nexus("restrict", f"/{MARKER}")
+        node.nexus("restrict", f"/{name}")
     s3.put_bucket_tagging(Bucket="closed", Tagging={"TagSet": [{"Key": "t", "Value": MARKER}]})
     eve.create_bucket(Bucket="eve")
     own = {"Bucket": "eve", "Key": "copy"}

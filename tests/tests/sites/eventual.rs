@@ -176,7 +176,7 @@ fn a_damaged_file_in_a_sha256_zone_is_named_and_holds_back_no_other() {
     sites.kill(0);
     run(Command::new("find")
         .arg(sites.home(0).data().join("zones"))
-        .args("-path */objects/blobs/* -type f -delete".split(' ')));
+        .args("-path */objects/*/* -type f -delete".split(' ')));
     sites.restart(0);
     let large = "y".repeat(2 << 20);
     sites

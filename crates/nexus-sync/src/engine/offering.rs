@@ -54,8 +54,8 @@ impl Engine {
         ))
     }
 
-    async fn entries_after(&self, position: u64) -> Result<Vec<Entry>> {
-        let limit = (self.state.logged - position).min(READ as u64) as usize;
+    async fn entries_after(&self, position: u64, limit: usize) -> Result<Vec<Entry>> {
+        let limit = (self.state.logged - position).min(limit as u64) as usize;
         let entries = self.store.entries(position, limit).await?;
         match entries.is_empty() {
             true => Err(unreadable("log of changes for other sites")),
@@ -75,13 +75,16 @@ impl Engine {
             false => self.state.trimmed,
         };
         cursor.vector.clone_from(vector);
+        // A wait asks again and again, and usually needs only the first entry.
+        let mut limit = 1;
         while cursor.position < self.state.logged {
-            for entry in self.entries_after(cursor.position).await? {
+            for entry in self.entries_after(cursor.position, limit).await? {
                 if !entry.is_covered_by(vector) {
                     return Ok(Some(entry));
                 }
                 cursor.position += 1;
             }
+            limit = READ;
         }
         Ok(None)
     }
@@ -103,7 +106,7 @@ impl Engine {
             && page.updates.len() < PAGE_UPDATES
             && bytes < PAGE_BYTES
         {
-            for entry in self.entries_after(position).await? {
+            for entry in self.entries_after(position, READ).await? {
                 position += 1;
                 if !entry.is_covered_by(vector) {
                     bytes += entry.update.encoded_len();
@@ -129,7 +132,7 @@ impl Engine {
         let is_current = needs_room || others.iter().all(|other| state.vector.covers_all(other));
         state.held = state.scanned;
         'log: while state.trimmed < state.logged {
-            for entry in self.entries_after(state.trimmed).await? {
+            for entry in self.entries_after(state.trimmed, READ).await? {
                 let is_everywhere =
                     is_current && others.iter().all(|other| entry.is_covered_by(other));
                 if !is_everywhere && entry.time >= expired {

@@ -19,7 +19,7 @@ pub(crate) const PASSWORD: &str = "benchmark-password";
 
 pub(crate) struct Minio {
     pub(crate) address: SocketAddr,
-    pub(crate) signer: Signer,
+    pub(crate) signer: Box<Signer>,
     _process: Process,
     folder: TempDir,
 }
@@ -43,7 +43,7 @@ impl Minio {
         process.wait_until(|_| Connection::open(address)?.send(&create))?;
         Ok(Self {
             address,
-            signer,
+            signer: Box::new(signer),
             _process: process,
             folder,
         })
