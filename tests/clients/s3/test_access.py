@@ -181,12 +181,12 @@ def test_no_operation_reveals_or_changes_a_private_directory(node, s3, bucket):
             ("create_multipart_upload", known),
             ("put_object", known),
             ("delete_object_tagging", known),
+            ("delete_bucket_tagging", {"Bucket": "closed"}),
             ("delete_bucket", {"Bucket": name}),
         ]:
             answer = attempt(eve, operation, parameters)
             assert '"Error"' in answer and MARKER not in answer, (operation, parameters)
         for operation, parameters in [
-            ("delete_bucket_tagging", {"Bucket": "closed"}),
             ("delete_object", known),
             ("delete_object", old),
             ("delete_objects", {"Bucket": name, "Delete": {"Objects": [{"Key": known["Key"]}]}}),

@@ -31,14 +31,7 @@ def fs(node, monkeypatch):
     return fsspec.filesystem("nexus")
 
 
-class TestAbstract(
-    abstract.AbstractCopyTests,
-    abstract.AbstractGetTests,
-    abstract.AbstractPutTests,
-    abstract.AbstractOpenTests,
-    abstract.AbstractPipeTests,
-    abstract.AbstractFixtures,
-):
+class Fixtures(abstract.AbstractFixtures):
     @pytest.fixture
     def fs(self, fs):
         return fs
@@ -51,7 +44,29 @@ class TestAbstract(
     @classmethod
     def fs_glob_edge_cases_files(cls, node):
         """Creates the suite's source tree once, because its many cases only read it."""
-        return cls()._glob_edge_cases_files(fsspec.filesystem("nexus", client=node.client()), posixpath.join, "/globs")
+        return cls()._glob_edge_cases_files(
+            fsspec.filesystem("nexus", client=node.client()), posixpath.join, f"/{cls.__name__}"
+        )
+
+
+class TestCopy(abstract.AbstractCopyTests, Fixtures):
+    pass
+
+
+class TestGet(abstract.AbstractGetTests, Fixtures):
+    pass
+
+
+class TestPut(abstract.AbstractPutTests, Fixtures):
+    pass
+
+
+class TestOpen(abstract.AbstractOpenTests, Fixtures):
+    pass
+
+
+class TestPipe(abstract.AbstractPipeTests, Fixtures):
+    pass
 
 
 def test_ranges_behave_like_slices(fs, root):

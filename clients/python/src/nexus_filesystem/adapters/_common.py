@@ -110,5 +110,6 @@ class _Blocking(Nexus):
 
     def with_options(self, **options: Any) -> Self:
         client = super().with_options(**options)
-        client._source = None
+        if options.get("session", ...) is not ...:
+            client._source = None
         return client

@@ -256,7 +256,7 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             with self.open(name, _write_mode(mode), if_match=if_match, **options) as target:
                 shutil.copyfileobj(source, target)
         else:
-            # Unlike an open file, this can be retried whatever its size.
+            # Unlike an open file, this needs no temporary copy of large content.
             content = source.getvalue() if isinstance(source, io.BytesIO) else source
             self.client.write(
                 self._writable(name), content, if_match=if_match, exclusive=mode == "create", parents=True
