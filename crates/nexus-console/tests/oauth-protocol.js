@@ -71,6 +71,26 @@ it("a wrong authorisation request gets no code and no redirect", async () => {
   await client.connect(admin, {}, { redirect_uri: "http://127.0.0.1:2/done" });
 });
 
+it("an empty path in a redirect URI equals a slash", async () => {
+  const [bare, slash] = ["http://localhost:1", "http://localhost:1/"];
+  for (const [registered, requested] of [
+    [bare, slash],
+    [slash, bare],
+    [`${bare}?a`, `${slash}?a`],
+  ]) {
+    const local = await Assistant.register(node.url, [registered]);
+    ok(await local.redeem(await local.code(admin, {}, { redirect_uri: requested }), { redirect_uri: registered }));
+    refused(await send(local.url("authorize", { redirect_uri: `${slash}/` })), "invalid_request");
+  }
+});
+
+it("an MCP endpoint may end with a slash", async () => {
+  for (const path of ["/mcp/", "/mcp/files/"]) {
+    const tokens = await client.connect(admin, {}, { resource: node.url + path });
+    assert.match(ok(await client.call(tokens, "read", { path: "/team/plan" }, { path })).text, /the plan/);
+  }
+});
+
 it("consent needs a login with its CSRF token, and gives no more than was asked or held", async () => {
   const reader = await signIn(node.url, { key: node.cli("keys create rita --rights read-only --prefix /team") });
   for (const [status, ...choice] of [

@@ -33,11 +33,16 @@ pub(crate) fn router() -> Router {
     let profiles = Profile::ALL.iter().enumerate();
     profiles.fold(Router::new(), |router, (index, profile)| {
         let handler = move |Extension(shared), request| answer(index, shared, request);
+        let serve = |router: Router, path: &str| {
+            router
+                .route(path, any(handler))
+                .route(&format!("{path}/"), any(handler))
+        };
         let router = match profile {
-            Profile::Files => router.route(MCP, any(handler)),
+            Profile::Files => serve(router, MCP),
             _ => router,
         };
-        router.route(&format!("{MCP}/{}", profile.name()), any(handler))
+        serve(router, &format!("{MCP}/{}", profile.name()))
     })
 }
 

@@ -195,6 +195,10 @@ fn a_file_that_cannot_be_edited_is_left_alone_and_no_key_is_created() {
     }
     fs::set_permissions(&file, fs::Permissions::from_mode(0o444)).unwrap();
     assert!(refusal("claude").contains("read-only"));
+    for settings in [".vscode/settings.json", "a.code-workspace"] {
+        let message = cli.fails(["mcp", "install", "vscode", "--file", settings]);
+        assert!(message.contains(".vscode/mcp.json"), "{message}");
+    }
     assert!(!cli.ok(["keys", "list"]).contains("agent:"));
 }
 
@@ -224,6 +228,32 @@ fn a_user_delegates_no_more_than_their_own_rights() {
     let reader = node.cli_with(key.trim());
     assert_eq!(reader.ok(["cat", "/team/claude/a"]), "text");
     reader.fails(["rm", "/team/claude/a"]);
+}
+
+#[test]
+fn repeating_warns_of_wider_access_and_works_after_the_file_has_moved() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let warnings = |words: &str| {
+        let output = cli.run(format!("mcp install claude {words}").split(' '));
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    for (words, is_wider) in [("/p/q", false), ("/p", true), ("/p/q --read-only", false)] {
+        let said = warnings(&format!("{words} --file a/mcp.json"));
+        assert_eq!(said.contains("gains access"), is_wider, "{words}: {said}");
+    }
+    fs::rename(cli.folder().join("a"), cli.folder().join("b")).unwrap();
+    let message = cli.fails(["mcp", "install", "claude", "--file", "b/mcp.json"]);
+    assert!(message.contains("name its directory"), "{message}");
+    let said = warnings("/p/q --file b/mcp.json");
+    assert!(
+        said.contains("had read-only") && said.contains("keys revoke"),
+        "{said}"
+    );
+    assert!(!warnings("/p/q --file b/mcp.json").contains("keys revoke"));
+    assert_eq!(valid_agent_keys(&cli), 2);
 }
 
 /// Runs the command, and returns the path of the key file.

@@ -16,7 +16,7 @@ use nexus_service_api::Rights;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
-use super::clients::Client;
+use super::clients::{Client, normalised};
 use super::messages::{Failure, INVALID_REQUEST, Parameters, Reply};
 use crate::console;
 use crate::credential::bearer;
@@ -178,7 +178,7 @@ pub(super) async fn consent(
     let consent = Consent {
         access,
         client_id: request.client_id,
-        redirect_uri: request.callback.uri.clone(),
+        redirect_uri: normalised(&request.callback.uri),
         challenge: request.challenge,
         audience: request.audience,
     };

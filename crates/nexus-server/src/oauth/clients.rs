@@ -92,11 +92,30 @@ impl Client {
     }
 }
 
+/// Returns a URI's scheme, its authority, and the rest without its first slash. An empty path equals
+/// `/` (RFC 3986, section 6.2.3).
+fn split(uri: &str) -> Option<[&str; 3]> {
+    let (scheme, rest) = uri.split_once("://")?;
+    let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    Some([
+        scheme,
+        authority,
+        target.strip_prefix('/').unwrap_or(target),
+    ])
+}
+
+/// Returns the form of a redirect URI to which a code is bound.
+pub(super) fn normalised(uri: &str) -> String {
+    match split(uri) {
+        Some([scheme, authority, target]) => format!("{scheme}://{authority}/{target}"),
+        None => uri.to_owned(),
+    }
+}
+
 /// Returns the parts of a redirect URI that must match exactly, or `None` if it is not allowed. A
 /// program on the person's computer listens on any free port (RFC 8252, section 7.3).
 fn comparable(uri: &str) -> Option<[&str; 3]> {
-    let (scheme, rest) = uri.split_once("://")?;
-    let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    let [scheme, authority, target] = split(uri)?;
     let host = match authority.rsplit_once(':') {
         Some((host, port)) if port.parse::<u16>().is_ok() && !port.starts_with('+') => host,
         _ => authority,

@@ -10,6 +10,7 @@ use nexus_service_api::Rights;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use super::clients::normalised;
 use super::messages::{Failure, INVALID_REQUEST, Parameters, Reply};
 use crate::issuer::issuer;
 use crate::rest::whole;
@@ -57,7 +58,7 @@ pub(super) async fn exchange(
         redirect_uri: sent
             .get("redirect_uri")
             .filter(|_| challenge.is_some())
-            .map(str::to_owned),
+            .map(normalised),
         challenge,
         audience: sent.audience(&issuer(&shared, &parts))?,
         rights_max: sent.rights_max(),

@@ -4,7 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use nexus_api::{CreateKey, Delegate, Identity, MakeDirectory, NewKey, ask};
+use nexus_api::{
+    CreateKey, Delegate, GetKey, Identity, Key, ListDelegations, MakeDirectory, NewKey, ask,
+};
 use nexus_client::{At, Client, Error, Kind, PrincipalKind, Result, Rights, Timestamp, Trust};
 use serde_json::json;
 
@@ -20,11 +22,8 @@ mod in_json;
 mod in_toml;
 mod program;
 
-use entry::Entry;
+use entry::{Entry, HASH_DIGITS, KEYS};
 use program::Program;
-
-/// The folder of the key files, inside the user's configuration folder.
-const KEYS: &str = "mcp-keys";
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -67,7 +66,7 @@ impl Install {
         let target = config_file::resolve(&file)?;
         // Each entry has its own key, so installing one never changes the access of another.
         let hash = blake3::hash(target.as_os_str().as_encoded_bytes()).to_hex();
-        let key_name = format!("{KEYS}/{}-{}.key", self.name, &hash.as_str()[..12]);
+        let key_name = format!("{KEYS}/{}-{}.key", self.name, &hash.as_str()[..HASH_DIGITS]);
         // Some people keep their whole configuration folder in git.
         user_files::change(&format!("{KEYS}/.gitignore"), |_| Ok("*\n".to_owned()))?;
         let key_file = user_files::path(&key_name).expect("its folder was just written to");
@@ -75,15 +74,19 @@ impl Install {
         let edit = |text: &str| self.program.edit(&file, text, &entry);
         // Refuse a broken file before anything changes on the node.
         config_file::edited(&target, &edit)?;
+        let used_file = entry
+            .key_name_in(&config_file::read(&target)?)
+            .and_then(user_files::path);
+        let used = stored_key_id(used_file.as_ref().unwrap_or(&key_file))?;
 
         let client = app.client().await?;
         let who = client.whoami().await?;
-        if who.key_id.is_some() && who.key_id == stored_key_id(&key_file)? {
+        if who.key_id.is_some() && [&used, &stored_key_id(&key_file)?].contains(&&who.key_id) {
             return Err(Error::invalid(
                 "the agent's key cannot replace itself; run this command with your own key",
             ));
         }
-        if self.path.is_none() && key_file.exists() {
+        if self.path.is_none() && (used_file.is_some() || key_file.exists()) {
             return Err(Error::invalid(
                 "this server was installed before; to replace its key, name its directory, and \
                  repeat options such as --read-only",
@@ -101,6 +104,16 @@ impl Install {
         if let Err(error) = saved {
             revoke(&client, &made.key.key_id).await;
             return Err(error);
+        }
+        if let Some(old) = find_key(&client, used).await {
+            warn_if_wider(&old, &made.key);
+            if old.revoked.is_none() && previous.as_ref() != Some(&old.key_id) {
+                warn(&format!(
+                    "this file was moved or copied, so its previous key was not revoked; if no other \
+                     copy needs that key, run `nexus keys revoke {}`",
+                    old.key_id
+                ));
+            }
         }
         if let Some(previous) = previous {
             revoke(&client, &previous).await;
@@ -217,6 +230,28 @@ impl Install {
 fn stored_key_id(file: &Path) -> Result<Option<String>> {
     let (key, _) = user_files::read(file)?.unwrap_or_default();
     Ok(key.split('-').nth(1).map(str::to_owned))
+}
+
+/// Returns `None` if the key belongs to another node or user.
+async fn find_key(client: &Client, key_id: Option<String>) -> Option<Key> {
+    let key_id = key_id?;
+    let delegated = client.call(ListDelegations::default()).await.ok()?.keys;
+    match delegated.into_iter().find(|key| key.key_id == key_id) {
+        None => client.call(ask!(GetKey { key_id })).await.ok(),
+        found => found,
+    }
+}
+
+fn warn_if_wider(old: &Key, new: &Key) {
+    let [before, now] = [old, new].map(|key| key.prefix.as_deref().unwrap_or("/"));
+    if new.rights > old.rights || !Path::new(now).starts_with(before) {
+        warn(&format!(
+            "the agent gains access: it had {} on {before}, and now has {} on {now}; if you did not \
+             intend this, repeat the command with the earlier directory and options",
+            old.rights.as_str(),
+            new.rights.as_str()
+        ));
+    }
 }
 
 /// Revokes a key that no entry uses. This fails if the key belongs to another node or user.

@@ -40,7 +40,7 @@ fn follow(path: &Path) -> io::Result<PathBuf> {
     }
 }
 
-fn read(file: &Path) -> Result<String> {
+pub(super) fn read(file: &Path) -> Result<String> {
     let problem = match fs::metadata(file) {
         Err(why) if why.kind() == ErrorKind::NotFound => return Ok(String::new()),
         Ok(found) if !found.is_file() => "this is not a regular file; name one with --file",

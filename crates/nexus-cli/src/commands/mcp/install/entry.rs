@@ -4,12 +4,16 @@ use std::ops::Range;
 
 use nexus_client::{Error, Result};
 
+/// The folder of the key files, inside the user's configuration folder.
+pub(super) const KEYS: &str = "mcp-keys";
+/// How many digits of the hash of the configuration file's path are in the name of a key file.
+pub(super) const HASH_DIGITS: usize = 12;
+
 pub(super) struct Entry {
     /// The server's name, which needs no quoting or escaping.
     pub(super) name: String,
     pub(super) command: String,
     pub(super) args: Vec<String>,
-    /// The argument by which an entry from an earlier installation is recognised.
     pub(super) key_file: String,
 }
 
@@ -21,6 +25,18 @@ impl Entry {
         (quoted(&self.command), format!("[{}]", args.join(", ")))
     }
 
+    /// Finds the key file of an earlier installation. Its hash differs if the configuration has moved.
+    pub(super) fn key_name_in<'a>(&self, text: &'a str) -> Option<&'a str> {
+        let start = format!("{KEYS}/{}-", self.name);
+        text.match_indices(&start).find_map(|(at, _)| {
+            let name = text.get(at..at + start.len() + HASH_DIGITS + ".key".len())?;
+            let hash = name[start.len()..].strip_suffix(".key")?;
+            hash.bytes()
+                .all(|byte| byte.is_ascii_hexdigit())
+                .then_some(name)
+        })
+    }
+
     /// Replaces `command` and `args` in an existing entry, and keeps its other settings. `field`
     /// returns the position of a field's value in `text`.
     pub(super) fn update(
@@ -28,8 +44,7 @@ impl Entry {
         text: &str,
         field: &dyn Fn(&str) -> Option<Range<usize>>,
     ) -> Result<String> {
-        let key_name = self.key_file.rsplit('/').next().unwrap_or_default();
-        let own_args = field("args").filter(|args| text[args.clone()].contains(key_name));
+        let own_args = field("args").filter(|args| self.key_name_in(&text[args.clone()]).is_some());
         let (Some(old_command), Some(old_args)) = (field("command"), own_args) else {
             return Err(Error::invalid(
                 "the file already has a server with this name, which this command did not install \

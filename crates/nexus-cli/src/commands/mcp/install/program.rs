@@ -51,6 +51,15 @@ impl Program {
         let is_portable = file.ends_with(".mcp.json") || file.ends_with("mcp-config.json");
         match self {
             Self::Codex => in_toml::edit(text, entry),
+            Self::Vscode
+                if file.ends_with("settings.json")
+                    || file.extension().is_some_and(|it| it == "code-workspace") =>
+            {
+                Err(Error::invalid(
+                    "this file holds VS Code's settings, not its list of MCP servers; use --file \
+                 .vscode/mcp.json for one project, or omit --file for all projects",
+                ))
+            }
             Self::Vscode if !is_portable => in_json::edit(text, "servers", entry),
             _ => in_json::edit(text, "mcpServers", entry),
         }
