@@ -97,6 +97,11 @@ def test_a_credential_selects_its_zone(node, s3):
     assert [it["Name"] for it in team.list_buckets()["Buckets"]] == ["of-team"]
     with refused("NoSuchBucket"):
         keys(s3, "of-team")
+    agent = new_key(node, "coder", "--agent")
+    node.nexus("zones", "mount", "team", "/code", "--for", "agent:coder")
+    composed = node.s3(node.credential(key=agent))
+    assert [it["Name"] for it in composed.list_buckets()["Buckets"]] == ["code"]
+    assert read(composed, "code", "of-team/a") == b"a"
 
 
 def test_no_secret_is_stored_or_logged_and_a_master_key_binds_credentials(tmp_path):
@@ -118,6 +123,7 @@ def test_no_secret_is_stored_or_logged_and_a_master_key_binds_credentials(tmp_pa
             node.start()
             assert code(node.send("GET", "/kept", node.signed(credential, "GET", "/kept"))) == expected
             node.kill()
+        assert "a master key that this node lacks" in node.log.read_text()
 
 
 def hide_marker(node, s3, bucket, prefix):

@@ -26,7 +26,8 @@ enum Action {
     /// Create a credential, and print the settings for an S3 client
     #[command(after_help = "\
 The changes that are made with the credential are logged under --session, or else under a session of
-its own, so that `nexus undo --session` can take them back.
+its own, so that `nexus undo --session` can take them back. Before you append to a file, create its
+folder, and delete any earlier `nexus` section: aws does not start if a profile appears twice.
 
 Examples:
   eval \"$(nexus s3 credentials --expires 8h)\"

@@ -81,6 +81,7 @@ fn is_about_the_caller(request: &AnyRequest) -> bool {
     is_any!(
         Whoami,
         Heartbeat,
+        nexus_api::CreateS3Credential,
         GetRevision,
         MergeTexts,
         Sync,

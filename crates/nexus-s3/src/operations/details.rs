@@ -8,12 +8,10 @@ use s3s::dto::Timestamp;
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
-
 use super::checksums::Checksum;
 
 /// The most bytes in the names and values of user metadata, and in the content headers.
 const METADATA_BYTES_MAX: usize = 2 << 10;
-
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -55,7 +53,6 @@ pub(super) use take_details;
 
 impl Details {
     pub(super) fn new(
-        
         given: [(&str, Option<String>); 5],
         expires: Option<Timestamp>,
         metadata: BTreeMap<String, String>,

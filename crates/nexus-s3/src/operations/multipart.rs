@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use nexus_kernel::ByteStream;
-use nexus_types::objects::{Body, PARTS_MAX, 
-    AbortMultipart, BeginMultipart, CompleteMultipart, GetMultipart, Multipart, Part, PutPart,
-    UploadName,
+use nexus_types::objects::{
+    AbortMultipart, BeginMultipart, Body, CompleteMultipart, GetMultipart, Multipart, PARTS_MAX,
+    Part, PutPart, UploadName,
 };
 use s3s::crypto::{Checksum as _, Md5};
 use s3s::dto::{self, *};
@@ -64,7 +64,12 @@ pub(super) async fn create(
         algorithm,
         is_full_object,
     };
-    let id = call.buckets.send(&input.bucket, BeginMultipart { key: input.key.clone(),
+    let id = call
+        .buckets
+        .send(
+            &input.bucket,
+            BeginMultipart {
+                key: input.key.clone(),
                 about: json(&plan),
             },
         )
@@ -125,8 +130,7 @@ pub(super) async fn store(
     let size = announced
         .size
         .ok_or_else(|| s3_error!(MissingContentLength, "a part needs a Content-Length"))?;
-    let upload = find(call, bucket, &name, 0, 0)
-        .await?;
+    let upload = find(call, bucket, &name, 0, 0).await?;
     if let Some(algorithm) = Plan::of(&upload)?.algorithm {
         announced.require(algorithm)?;
     }
@@ -137,7 +141,9 @@ pub(super) async fn store(
             PutPart {
                 name,
                 number: number as u32,
-                size, body: Body(body), description,
+                size,
+                body: Body(body),
+                description,
             },
         )
         .await
@@ -152,8 +158,7 @@ pub(super) async fn list_parts(
         page_size(input.max_parts)?,
     );
     let after = input.part_number_marker.unwrap_or(0).max(0);
-    let upload = find(call, &input.bucket, &name, after as u32, limit + 1)
-        .await?;
+    let upload = find(call, &input.bucket, &name, after as u32, limit + 1).await?;
     if upload.is_complete {
         return Err(s3_error!(NoSuchUpload, "the upload is already complete"));
     }
@@ -188,20 +193,26 @@ pub(super) async fn list_parts(
     })
 }
 
-pub(super) async fn complete(call: &mut Call, input: CompleteMultipartUploadInput) -> S3Result<CompleteMultipartUploadOutput> {
-let mut joining = join(call.clone(), input).boxed();
-match tokio::time::timeout(PATIENCE, &mut joining).await {
-Ok(completed) => completed,
-Err(_) => Ok(CompleteMultipartUploadOutput { future: Some(joining), ..Default::default() }),
-}
+pub(super) async fn complete(
+    call: &mut Call,
+    input: CompleteMultipartUploadInput,
+) -> S3Result<CompleteMultipartUploadOutput> {
+    let mut joining = join(call.clone(), input).boxed();
+    match tokio::time::timeout(PATIENCE, &mut joining).await {
+        Ok(completed) => completed,
+        Err(_) => Ok(CompleteMultipartUploadOutput {
+            future: Some(joining),
+            ..Default::default()
+        }),
+    }
 }
 
-async fn join(call: Call,
+async fn join(
+    call: Call,
     mut input: CompleteMultipartUploadInput,
 ) -> S3Result<CompleteMultipartUploadOutput> {
     let name = upload_name(&input.key, &input.upload_id)?;
-    let upload = find(&call, &input.bucket, &name, 0, PARTS_MAX)
-        .await?;
+    let upload = find(&call, &input.bucket, &name, 0, PARTS_MAX).await?;
     let parts = choose(
         &upload.parts,
         input
@@ -243,23 +254,26 @@ async fn join(call: Call,
             "the parts do not match the checksum of the object, or its type"
         ));
     }
-    
+
     let request = CompleteMultipart {
-        description: plan.details.describe(joined_etag(&parts), plan.tags), name, parts, condition: call.condition()?,
+        description: plan.details.describe(joined_etag(&parts), plan.tags),
+        name,
+        parts,
+        condition: call.condition()?,
     };
     let object = call.buckets.send(&input.bucket, request).await?;
-        let checksum = Details::of(&object.description).checksum;
-        let mut output = CompleteMultipartUploadOutput {
-            location: Some(format!("/{}/{}", input.bucket, input.key)),
-            bucket: Some(input.bucket),
-            key: Some(input.key),
-            e_tag: etag_of(&object),
-            version_id: version_of(&object),
-            checksum_type: checksum.as_ref().map(Checksum::kind),
-            ..Default::default()
-        };
-        checksum_fields!(output).set(checksum);
-        Ok(output)
+    let checksum = Details::of(&object.description).checksum;
+    let mut output = CompleteMultipartUploadOutput {
+        location: Some(format!("/{}/{}", input.bucket, input.key)),
+        bucket: Some(input.bucket),
+        key: Some(input.key),
+        e_tag: etag_of(&object),
+        version_id: version_of(&object),
+        checksum_type: checksum.as_ref().map(Checksum::kind),
+        ..Default::default()
+    };
+    checksum_fields!(output).set(checksum);
+    Ok(output)
 }
 
 pub(super) async fn abort(
@@ -328,14 +342,26 @@ fn choose(stored: &[Part], listed: Vec<CompletedPart>) -> S3Result<Vec<Part>> {
     Ok(chosen)
 }
 
-async fn find(call: &Call, bucket: &str, name: &UploadName, after: u32, limit: usize) -> S3Result<Multipart> {
-let name = name.clone();
-call.buckets.send(bucket, GetMultipart { name, after, limit }).await
+async fn find(
+    call: &Call,
+    bucket: &str,
+    name: &UploadName,
+    after: u32,
+    limit: usize,
+) -> S3Result<Multipart> {
+    let name = name.clone();
+    call.buckets
+        .send(bucket, GetMultipart { name, after, limit })
+        .await
 }
 
 fn joined_etag(parts: &[Part]) -> String {
-let digests = Vec::from_iter(parts.iter().flat_map(|it| hex::decode(&it.description.etag).unwrap_or_default()));
-format!("{}-{}", hex::encode(Md5::checksum(&digests)), parts.len())
+    let digests = Vec::from_iter(
+        parts
+            .iter()
+            .flat_map(|it| hex::decode(&it.description.etag).unwrap_or_default()),
+    );
+    format!("{}-{}", hex::encode(Md5::checksum(&digests)), parts.len())
 }
 
 fn checksum_of(part: &Part) -> Option<Checksum> {

@@ -84,7 +84,6 @@ pub(super) async fn untag_bucket(
 
 /// Returns the stored form of the tags in `x-amz-tagging`.
 pub(super) fn of_header(header: Option<&str>) -> S3Result<String> {
-    
     let tags = pairs(header.unwrap_or_default()).map(tag);
     encode(tags.collect(), OBJECT_TAGS_MAX)
 }

@@ -62,10 +62,15 @@ pub(super) async fn store(
 
 pub(super) async fn post(call: &mut Call, mut form: PostObjectInput) -> S3Result<PostObjectOutput> {
     object_name(&form.key, None)?;
-if form.key.contains("${filename}") { return Err(s3_error!(NotImplemented, "Nexus does not substitute file names; put the whole key into the form")); }
+    if form.key.contains("${filename}") {
+        return Err(s3_error!(
+            NotImplemented,
+            "Nexus does not substitute file names; put the whole key into the form"
+        ));
+    }
     // The headers describe the form and not the file in it.
     call.headers.clear();
-    
+
     let checksum = checksum_fields!(form).take()?;
     let mut announced = Announced::new(
         call,
@@ -82,5 +87,3 @@ if form.key.contains("${filename}") { return Err(s3_error!(NotImplemented, "Nexu
         ..Default::default()
     })
 }
-
-

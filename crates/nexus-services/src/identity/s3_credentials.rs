@@ -92,7 +92,13 @@ impl People {
         let bits = masters(vault)
             .map(|master| mask(masked, &master, hash))
             .find(|bits| Secret::from_parts(key_id, bits).hash() == *hash)
-            .ok_or_else(refusal)?;
+            .ok_or_else(|| {
+                Error::unauthenticated(
+                    "the access key id is mistyped, or was created with a master key that this node \
+                     lacks; check the setting `master_key`, or run `nexus s3 credentials`",
+                )
+                .with("key", key_id)
+            })?;
         let principal = self.keys.store.bearer(&table, key).ok_or_else(|| {
             let holder = info.id.rsplit_once('~').map_or(&*info.id, |it| it.0);
             refusal().because(
