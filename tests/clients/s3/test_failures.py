@@ -110,6 +110,11 @@ def test_followers_serve_s3_and_an_upload_outlives_the_leader(tmp_path):
                 s3 = node.s3(each, **patient)
                 s3.put_object(Bucket="console", Key="a b+é", Body=node.url)
                 assert read(s3, "console", "a b+é") == node.url.encode()
+        # A bucket can be the mount of a zone that another member leads.
+        until(lambda: [one.nexus("zones", "move", "team", "--to", f"{other.address},{one.address},{leader.address}")])
+        one.nexus("zones", "mount", "team:/console", "/mounted")
+        finish_upload(s3, begin_upload(s3, "mounted"))
+        assert keys(s3, "mounted") == ["a b+é", "parts"]
         upload = begin_upload(s3, "console")
         leader.kill()
         url = s3.generate_presigned_url("get_object", {"Bucket": "console", "Key": "a b+é"})

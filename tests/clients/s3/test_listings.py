@@ -23,7 +23,7 @@ def test_listings_are_in_the_order_of_keys_across_mounts(node, s3, bucket):
         node.nexus("zones", "create", zone, "--at", f"/{bucket}/{point}")
     rng, names = random.Random(1), ["a", "a-", "a-b", "a.b", "a.b.c", "a b", "a0", "ab", "b", "é", "a!"]
     stored = {"/".join(rng.choices(names, k=rng.randint(1, 3))) + rng.choice(["", "", "!", "/"]) for _ in range(110)}
-    stored -= {"a/", "ab/a.b", "ab/a.b/"}
+    stored = stored - {"a/", "ab/a.b/"} | {"ab/a.b/a", "ab/a.b/b"}
     stored = sorted(key for key in stored if not any(other.startswith(key + "/") for other in stored))
     for key in stored:
         s3.put_object(Bucket=bucket, Key=key)
@@ -121,15 +121,14 @@ def test_a_bucket_can_be_a_fork_a_mount_or_an_attached_store(tmp_path):
 def test_objects_cross_the_mount_of_a_peer(node, tls_node, s3, bucket):
     tls_node.nexus("mkdir", "/offered")
     invitation = tls_node.nexus("zones", "share", "/offered", "--peer", "here", "--role", "editor")
-    node.nexus("zones", "join", invitation, "/far", "--peer", "there")
-    node.nexus("zones", "mount", "there:/offered", f"/{bucket}/m")
+    node.nexus("zones", "join", invitation, f"/{bucket}/m", "--peer", "there")
     body, name = random.Random(4).randbytes(2 * MIB), {"Bucket": bucket, "Key": "m/d/a"}
-    enable(s3, "far")
+    enable(tls_node.s3(), "offered")
     put = s3.put_object(**name, Body=body, Metadata={"m": "1"})
     for options, error in [({"ChecksumCRC32": "AAAAAA=="}, "BadDigest"), ({"IfNoneMatch": "*"}, "PreconditionFailed")]:
         with refused(error):
             s3.put_object(**name, **options, Body=body[:70_000])
-    assert read(s3, "far", "d/a") == tls_node.rest("GET", "files/offered/d/a").content == body
+    assert read(s3, bucket, "m/d/a") == tls_node.rest("GET", "files/offered/d/a").content == body
     for key in ["m/copy", "z"]:
         assert s3.copy_object(Bucket=bucket, Key=key, CopySource=name)["CopyObjectResult"]["ETag"] == put["ETag"]
     upload = name | {"UploadId": s3.create_multipart_upload(**name)["UploadId"]}
