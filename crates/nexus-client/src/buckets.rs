@@ -23,7 +23,11 @@ impl Client {
 
     async fn try_bucket(self, frames: ByteStream, retry: Retry) -> Result<ByteStream> {
         let (failed, failure) = oneshot::channel();
-        let convert = if retry == Retry::Always { from_status } else { from_status_of_change };
+        let convert = if retry == Retry::Always {
+            from_status
+        } else {
+            from_status_of_change
+        };
         let mut buckets = self.buckets();
         tokio::select! {
             biased;
@@ -37,7 +41,10 @@ impl Client {
 }
 
 /// The stream can simply end at an error, because the node commits nothing without the last frame.
-fn until_failure(frames: ByteStream, failed: oneshot::Sender<nexus_kernel::Error>) -> impl futures::Stream<Item = BucketFrame> + Send + 'static {
+fn until_failure(
+    frames: ByteStream,
+    failed: oneshot::Sender<nexus_kernel::Error>,
+) -> impl futures::Stream<Item = BucketFrame> + Send + 'static {
     frames.scan(Some(failed), |failed, frame| {
         let data = frame.map_err(|error| failed.take().map(|it| it.send(error)));
         future::ready(data.ok().map(|data| BucketFrame { data }))

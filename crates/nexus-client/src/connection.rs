@@ -10,12 +10,12 @@ use nexus_api::{Fence, VIA_HEADER};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_proto::v1::archive_client::ArchiveClient;
+use nexus_proto::v1::buckets_client::BucketsClient;
 use nexus_proto::v1::files_client::FilesClient;
 use nexus_proto::v1::inodes_client::InodesClient;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::io::DuplexStream;
 use tokio::time::Instant;
-use nexus_proto::v1::buckets_client::BucketsClient;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
@@ -177,7 +177,10 @@ impl Client {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-pub(crate) fn buckets(&self) -> BucketsClient<Authenticated> { BucketsClient::with_interceptor(self.transport.clone(), self.credentials.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX) }
+    pub(crate) fn buckets(&self) -> BucketsClient<Authenticated> {
+        BucketsClient::with_interceptor(self.transport.clone(), self.credentials.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
 
     /// Returns a client on the same connection whose calls are logged under the given session and
     /// program. A name that is `None` or not a valid header value is ignored.

@@ -337,8 +337,11 @@ fn time_for(request: &AnyRequest) -> Duration {
         .or_else(|| request.get::<SearchPassages>()?.wait_ms)
         .or_else(|| request.get::<GetSearchStatus>()?.wait_ms);
     let wait = Duration::from_millis(wait_ms.unwrap_or(0).min(u32::MAX.into()));
-    let has_content = request.get::<WriteFile>().is_some() || request.get::<InBucket<PutObject>>().is_some() || request.get::<InBucket<PutPart>>().is_some() || request.get::<InBucket<CompleteMultipart>>().is_some();
-match request.row.right {
+    let has_content = request.get::<WriteFile>().is_some()
+        || request.get::<InBucket<PutObject>>().is_some()
+        || request.get::<InBucket<PutPart>>().is_some()
+        || request.get::<InBucket<CompleteMultipart>>().is_some();
+    match request.row.right {
         // The caller decides how fast the content is sent.
         _ if has_content => Duration::from_secs(24 * 60 * 60),
         Right::Read => READ_WITHIN + wait,

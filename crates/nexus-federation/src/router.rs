@@ -142,7 +142,7 @@ impl Router {
             return self.space.own().dispatch(caller, request).await;
         };
         self.descend_keys(&caller.context, &mut request).await?;
-match self.locate(&caller.context, rule, &mut request).await? {
+        match self.locate(&caller.context, rule, &mut request).await? {
             Route::Through(point) => point.dispatch(caller, request).await,
             Route::Here => self.space.own().dispatch(caller, request).await,
             Route::Apart(_)

@@ -81,7 +81,7 @@ struct UploadRecord {
     path: Option<String>,
     owner: Option<String>,
     /// When the upload began, if it has [`numbered`] parts. Its size is then that of the parts so far.
-numbered: Option<i64>,
+    numbered: Option<i64>,
 }
 
 #[compile_once]

@@ -19,13 +19,15 @@ mod read;
 mod recording;
 mod refusals;
 mod tags;
+mod verbatim;
 mod write;
 
 use call::Call;
 pub(crate) use call::{Buckets, finish};
-pub(crate) use recording::record;
 pub(crate) use cors::cors_headers;
 pub(crate) use errors::to_s3 as s3_error;
+pub(crate) use recording::record;
+pub(crate) use verbatim::{needs_second_pass, second_pass};
 
 /// Serves the [`Buckets`] in the extensions of each request.
 #[derive(Clone, Copy)]

@@ -27,6 +27,8 @@ def test_listings_are_in_the_order_of_keys_across_mounts(node, s3, bucket):
     stored = sorted(key for key in stored if not any(other.startswith(key + "/") for other in stored))
     for key in stored:
         s3.put_object(Bucket=bucket, Key=key)
+    outsider = node.s3(node.credential(key=node.nexus("keys", "create", "outsider", "--rights", "read-only")))
+    assert keys(outsider, bucket) == [key for key in stored if not key.startswith(("a/", "ab/a.b/"))]
     enable(s3, bucket)
     kinds = [("list_objects", "Marker"), ("list_objects_v2", "StartAfter"), ("list_object_versions", "KeyMarker")]
     for operation, marker in kinds * 30:

@@ -6,7 +6,7 @@ import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import MIB, code, keys, read, refused
+from harness import MIB, Node, code, keys, read, refused, until
 
 
 def md5(body):
@@ -86,6 +86,53 @@ def test_ranges_and_conditions(s3, bucket):
             writes = [pool.submit(s3.put_object, **race, Body=str(n)) for n in range(8)]
         failures = [it.exception().response["Error"]["Code"] for it in writes if it.exception()]
         assert failures == ["PreconditionFailed"] * 7
+
+
+def test_everyday_headers_and_carriage_returns_come_back_unchanged(node, credential, s3, tls_node, bucket):
+    given = {"Bucket": bucket, "Key": "Icon\r", "ContentDisposition": 'attachment; filename="résumé.pdf"'}
+    secure = tls_node.s3()
+    secure.create_bucket(Bucket=bucket)
+    for client in [s3, secure]:
+        client.put_object(**given, Body=b"a\r\n")
+        got = client.get_object(Bucket=bucket, Key="Icon\r")
+        assert got["Body"].read() == b"a\r\n"
+        assert got["ContentDisposition"].encode("latin-1").decode() == given["ContentDisposition"]
+    s3.create_multipart_upload(**given)
+    assert s3.list_multipart_uploads(Bucket=bucket)["Uploads"][0]["Key"] == "Icon\r"
+    target = f"/{bucket}/a"
+    headers = node.signed(credential, "PUT", target, {"Expires": "0"})
+    assert code(node.send("PUT", target, headers | {"Expires": "1"})) == "SignatureDoesNotMatch"
+    assert code(node.send("PUT", target, headers, data=b"a")) == 200
+    assert node.send("GET", target, node.signed(credential, "GET", target)).headers["Expires"] == "0"
+    headers = node.signed(credential, "PUT", target, {"Expires": "0", "x-amz-content-sha256": "0" * 64})
+    assert code(node.send("PUT", target, headers, data=b"b")) == "XAmzContentSHA256Mismatch"
+
+
+def test_an_undo_does_not_set_the_date_back(node, s3, bucket):
+    name = {"Bucket": bucket, "Key": "a"}
+    s3.put_object(**name, Body=b"first")
+    first, agent = s3.head_object(**name)["LastModified"], node.s3(node.credential("--session", "later"))
+    until(lambda: agent.put_object(**name) and s3.head_object(**name)["LastModified"] > first)
+    node.nexus("undo", "--session", "later")
+    assert s3.get_object(**name, IfModifiedSince=first)["Body"].read() == b"first"
+
+
+def test_hooks_can_refuse_a_copy_and_the_deletion_of_a_version(tmp_path):
+    program = tmp_path / "hooks/no"
+    program.parent.mkdir()
+    program.write_text("#!/bin/sh\ncat >/dev/null\nexit 1\n")
+    program.chmod(0o755)
+    with Node(tmp_path, "--set", f"hooks.programs={program.parent}") as node:
+        s3, name = node.s3(), {"Bucket": "hooked", "Key": "a"}
+        s3.create_bucket(Bucket="hooked")
+        s3.put_bucket_versioning(Bucket="hooked", VersioningConfiguration={"Status": "Enabled"})
+        for action in ["copy", "delete"]:
+            node.nexus("hooks", "add", action, "no", "--before", action)
+        for version in [s3.put_object(**name)["VersionId"] for _ in range(2)]:
+            with refused("AccessDenied"):
+                s3.delete_object(**name, VersionId=version)
+        with refused("AccessDenied"):
+            s3.copy_object(Bucket="hooked", Key="b", CopySource=name)
 
 
 def test_odd_keys(node, s3, bucket):

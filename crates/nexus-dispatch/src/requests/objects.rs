@@ -78,7 +78,9 @@ requests! {
 
 /// Returns the content of a request that writes an object or a part, as a stream, and its
 /// description. A copy has no stream.
-pub fn object_content(request: &mut AnyRequest) -> Option<(Option<&mut ByteStream>, LateDescription)> {
+pub fn object_content(
+    request: &mut AnyRequest,
+) -> Option<(Option<&mut ByteStream>, LateDescription)> {
     if request.get::<InBucket<PutPart>>().is_some() {
         let put = &mut request.get_mut::<InBucket<PutPart>>()?.request;
         return Some((Some(&mut put.body.0), Arc::clone(&put.description)));
@@ -94,12 +96,23 @@ pub fn object_content(request: &mut AnyRequest) -> Option<(Option<&mut ByteStrea
     Some((body, Arc::clone(&put.description)))
 }
 
-fn send(client: Client, mut request: AnyRequest, head: fn(&AnyRequest) -> Bytes, read: fn(&[u8]) -> Result<AnyAnswer>) -> Answering<'static> {
+fn send(
+    client: Client,
+    mut request: AnyRequest,
+    head: fn(&AnyRequest) -> Bytes,
+    read: fn(&[u8]) -> Result<AnyAnswer>,
+) -> Answering<'static> {
     let rest = object_content(&mut request).map_or_else(nothing, |(body, description)| {
         let end = stream::once(async move { Ok(encode(&description.get())) });
-        body.map_or_else(nothing, take_pieces).chain(one(Bytes::new())).chain(end).boxed()
+        body.map_or_else(nothing, take_pieces)
+            .chain(one(Bytes::new()))
+            .chain(end)
+            .boxed()
     });
-    let (frames, retry) = (one(head(&request)).chain(rest).boxed(), request.policy.retry);
+    let (frames, retry) = (
+        one(head(&request)).chain(rest).boxed(),
+        request.policy.retry,
+    );
     Box::pin(async move {
         let mut frames = client.send_to_bucket(frames, retry).await?;
         let mut answer = read(&next(&mut frames).await?)?;
@@ -112,7 +125,10 @@ fn send(client: Client, mut request: AnyRequest, head: fn(&AnyRequest) -> Bytes,
 
 /// Serves the request in these frames, and returns the frames of its response.
 #[must_use]
-pub fn serve_bucket_frames(zone: ZoneClient, mut frames: ByteStream) -> BoxFuture<'static, Result<ByteStream>> {
+pub fn serve_bucket_frames(
+    zone: ZoneClient,
+    mut frames: ByteStream,
+) -> BoxFuture<'static, Result<ByteStream>> {
     Box::pin(async move {
         let (mut request, encoder) = decode_request(&next(&mut frames).await?)?;
         if let Some((body, description)) = object_content(&mut request) {
@@ -132,26 +148,34 @@ pub fn serve_bucket_frames(zone: ZoneClient, mut frames: ByteStream) -> BoxFutur
 
 /// Returns the content in the frames, which fails unless its description follows.
 fn receive(frames: ByteStream, description: LateDescription) -> ByteStream {
-    let pieces = stream::try_unfold((frames, description), |(mut frames, description)| async move {
-        let piece = next(&mut frames).await?;
-        if !piece.is_empty() {
-            return Ok(Some((piece, (frames, description))));
-        }
-        _ = description.set(decode(&next(&mut frames).await?)?);
-        Ok::<_, Error>(None)
-    });
+    let pieces = stream::try_unfold(
+        (frames, description),
+        |(mut frames, description)| async move {
+            let piece = next(&mut frames).await?;
+            if !piece.is_empty() {
+                return Ok(Some((piece, (frames, description))));
+            }
+            _ = description.set(decode(&next(&mut frames).await?)?);
+            Ok::<_, Error>(None)
+        },
+    );
     Box::pin(pieces)
 }
 
 async fn next(frames: &mut ByteStream) -> Result<Bytes> {
-    frames.next().await.unwrap_or_else(|| Err(Error::unavailable("the other node's stream ended early; try again")))
+    frames.next().await.unwrap_or_else(|| {
+        Err(Error::unavailable(
+            "the other node's stream ended early; try again",
+        ))
+    })
 }
 
 /// Takes a content, and cuts it into frames, none of which is empty.
 fn take_pieces(body: &mut ByteStream) -> ByteStream {
     let cut = |mut piece: Bytes| {
         stream::iter(std::iter::from_fn(move || {
-            (!piece.is_empty()).then(|| Ok::<_, Error>(piece.split_to(piece.len().min(PIECE_BYTES_MAX))))
+            (!piece.is_empty())
+                .then(|| Ok::<_, Error>(piece.split_to(piece.len().min(PIECE_BYTES_MAX))))
         }))
     };
     Box::pin(std::mem::replace(body, nothing()).map_ok(cut).try_flatten())
@@ -174,5 +198,7 @@ fn decode<T: DeserializeOwned>(frame: &[u8]) -> Result<T> {
 }
 
 fn unreadable() -> Error {
-    Error::unsupported("an S3 message from another node cannot be read; run the same version on both nodes")
+    Error::unsupported(
+        "an S3 message from another node cannot be read; run the same version on both nodes",
+    )
 }

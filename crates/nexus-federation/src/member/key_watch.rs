@@ -9,9 +9,9 @@ use futures::{FutureExt, StreamExt, future};
 use nexus_api::{DirEntry, GrepMatch, Record};
 use nexus_dispatch::requests::{Body, Content, Feed, WriteFile, object_content};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
-use nexus_types::objects::OpenedObject;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, Context, Principal};
+use nexus_types::objects::OpenedObject;
 
 use crate::feeds;
 
@@ -76,13 +76,17 @@ impl KeyWatch {
             && let Body::Streamed(pieces) = &mut write.body
         {
             self.guard(pieces);
-        } else if let Some((Some(pieces), _)) = object_content(request) { self.guard(pieces); }
+        } else if let Some((Some(pieces), _)) = object_content(request) {
+            self.guard(pieces);
+        }
     }
 
     pub(super) fn guard_answer(self, answer: &mut AnyAnswer) {
         if let Some(content) = answer.get_mut::<Content>() {
             self.guard(&mut content.body);
-        } else if let Some(opened) = answer.get_mut::<OpenedObject>() { self.guard(&mut opened.body.0); } else if let Some(entries) = answer.get_mut() {
+        } else if let Some(opened) = answer.get_mut::<OpenedObject>() {
+            self.guard(&mut opened.body.0);
+        } else if let Some(entries) = answer.get_mut() {
             self.guard::<DirEntry>(entries);
         } else if let Some(matches) = answer.get_mut() {
             self.guard::<GrepMatch>(matches);

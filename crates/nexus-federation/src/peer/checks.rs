@@ -53,12 +53,17 @@ pub(super) fn check(
     if let (Some(asked), Some(content)) = (expected.0, answer.get_mut::<Content>()) {
         return check_content(watch, &asked, content);
     }
-    if let Some(OpenedObject { object, range: Some(range), body }) = answer.get_mut::<OpenedObject>() {
-let length = range.end.saturating_sub(range.start);
-let etag = object.content.as_deref().filter(|_| length == object.size);
-return check_body(watch, length, etag, &mut body.0);
-}
-watch.bound::<DirEntry>(answer);
+    if let Some(OpenedObject {
+        object,
+        range: Some(range),
+        body,
+    }) = answer.get_mut::<OpenedObject>()
+    {
+        let length = range.end.saturating_sub(range.start);
+        let etag = object.content.as_deref().filter(|_| length == object.size);
+        return check_body(watch, length, etag, &mut body.0);
+    }
+    watch.bound::<DirEntry>(answer);
     watch.bound::<GrepMatch>(answer);
     watch.bound::<Record>(answer);
     Ok(())
@@ -132,19 +137,22 @@ fn check_content(watch: Watchdog, asked: &ReadOptions, content: &mut Content) ->
         .etag
         .as_deref()
         .filter(|_| left == size && !content.stat.external);
-check_body(watch, left, etag, &mut content.body)
+    check_body(watch, left, etag, &mut content.body)
 }
 
-fn check_body(watch: Watchdog, mut left: u64, etag: Option<&str>, body: &mut ByteStream) -> Result<()> {
-let peer = watch.peer.clone();
+fn check_body(
+    watch: Watchdog,
+    mut left: u64,
+    etag: Option<&str>,
+    body: &mut ByteStream,
+) -> Result<()> {
+    let peer = watch.peer.clone();
     let etag = etag
         .map(str::parse::<Etag>)
         .transpose()
         .map_err(|_| lie(&peer, "a malformed etag"))?;
     let mut hashing = etag.map(|etag| (Hasher::new(etag.algorithm), etag));
-    let mut pieces = watch.over(std::mem::replace(body,
-        Box::pin(stream::empty()),
-    ));
+    let mut pieces = watch.over(std::mem::replace(body, Box::pin(stream::empty())));
     *body = Box::pin(try_stream! {
         // The last piece is held back until it is verified, because a client that has received all
         // announced bytes would not notice a later error.

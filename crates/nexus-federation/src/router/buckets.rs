@@ -11,6 +11,7 @@ use nexus_service_api::Context;
 use nexus_types::objects::*;
 
 use super::Router;
+use super::merging::is_closed;
 
 #[nexus_macros::declare_send]
 impl Router {
@@ -58,7 +59,10 @@ impl Router {
                     ..request.clone()
                 },
             };
-            let mut inner = self.in_one_zone(caller, inner).await?;
+            let mut inner = match self.in_one_zone(caller, inner).await {
+                Err(error) if is_closed(&error) => continue,
+                listed => listed?,
+            };
             // A peer must not add keys outside its mount.
             inner.entries.retain(|entry| entry.0.starts_with(&base));
             page.entries.append(&mut inner.entries);
@@ -132,7 +136,11 @@ impl Router {
                 bucket: point.path.clone(),
                 request: ListMultiparts,
             };
-            for (mut name, upload) in self.in_one_zone(caller, inner).await? {
+            let uploads = match self.in_one_zone(caller, inner).await {
+                Err(error) if is_closed(&error) => continue,
+                listed => listed?,
+            };
+            for (mut name, upload) in uploads {
                 name.key = format!("{base}/{}", name.key);
                 all.push((name, upload));
             }

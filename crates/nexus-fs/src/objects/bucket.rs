@@ -1,8 +1,9 @@
 //! [`Bucket`], and the translation of its keys into paths.
 
 use nexus_kernel::{Error, Kind, Result};
-use nexus_service_api::Action;
 use nexus_service_api::helpers::none_if;
+use nexus_service_api::{Action, HookCall};
+use nexus_tree::intercept::Intent;
 
 use crate::records::MOUNT;
 use crate::resolve::{End, Names, ResolvedPath, resolve};
@@ -37,7 +38,9 @@ impl Bucket {
             permitted => permitted?,
         }
         check_stays_in_zone(&place)?;
-if matches!(place.end, End::Found(entry) if entry.kind == MOUNT) { return Err(mounted(path)); }
+        if matches!(place.end, End::Found(entry) if entry.kind == MOUNT) {
+            return Err(mounted(path));
+        }
         if place.kind() != Some(FileKind::Directory) {
             return Err(no_bucket());
         }
@@ -69,6 +72,37 @@ if matches!(place.end, End::Found(entry) if entry.kind == MOUNT) { return Err(mo
             .get(&keys::metadata(self.ino, VERSIONING_KEY))
             .await?;
         Ok(row.map_or(0, |row| row.revision.0))
+    }
+
+    /// Lets hooks refuse an action that the commit does not record as such. Returns the action if
+    /// any hooks are listening.
+    pub(super) async fn ask_hooks(
+        &self,
+        action: &'static str,
+        path: String,
+        old_path: Option<String>,
+        size: u64,
+    ) -> Result<Option<Intent>> {
+        let Some(hooks) = self.files.caller.interceptor(false) else {
+            return Ok(None);
+        };
+        let call = HookCall {
+            before: true,
+            action,
+            path,
+            old_path,
+            actor: self.files.caller.actor(),
+            size,
+            content: None,
+        };
+        let intent = Intent {
+            call,
+            is_of_a_tree: false,
+        };
+        if hooks.has_a_say(&intent) {
+            hooks.before(intent.clone()).await?;
+        }
+        Ok(Some(intent))
     }
 
     /// Returns the path of a key, or refuses a key that no file can have.
@@ -132,7 +166,7 @@ pub(super) fn inode_of(key: &str, place: &ResolvedPath<'_>) -> Option<u64> {
 pub(super) fn check_stays_in_zone(place: &ResolvedPath<'_>) -> Result<()> {
     match place.end {
         End::Mount => Err(mounted(place.resolved_part())),
-        
+
         _ => Ok(()),
     }
 }
@@ -146,8 +180,14 @@ pub(super) fn mounted(path: &str) -> Error {
 
 /// Refuses a count that only a faulty peer can send.
 pub(super) fn check_count(what: &'static str, count: usize, most: usize) -> Result<()> {
-if count <= most { return Ok(()); }
-Err(Error::limit("the request is larger than S3 allows; split it").with(what, count).with("limit", most))
+    if count <= most {
+        return Ok(());
+    }
+    Err(
+        Error::limit("the request is larger than S3 allows; split it")
+            .with(what, count)
+            .with("limit", most),
+    )
 }
 
 fn no_bucket() -> Error {

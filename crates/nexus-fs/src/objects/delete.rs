@@ -165,7 +165,10 @@ impl Bucket {
             return Ok(Marker::None);
         };
         history.permit(Action::Delete, &event).await?;
-        check(condition, Some(&history.object(&event, is_latest).await?))?;
+        let object = history.object(&event, is_latest).await?;
+        check(condition, Some(&object))?;
+        self.ask_hooks("delete", place.path.to_string(), None, object.size)
+            .await?;
         let older = history.before(event.id).await?;
         history.hide(tx, &event, older.as_ref(), is_latest);
         if is_latest
@@ -212,15 +215,17 @@ impl Bucket {
         while let Some(key) = pending.pop_last() {
             let (tree, path) = (tx.tree(), path::join(&self.path, key));
             let place = self.locate(&*tx, &path).await?;
+            let is_named = all.iter().any(|it| it.0.key.strip_suffix('/') == Some(key));
             if let Some(ino) = inode_of("/", &place)
-                && place.found()?.kind != MOUNT && is_empty(tx, ino).await?
+                && place.found()?.kind != MOUNT
+                && is_empty(tx, ino).await?
                 && tx.inode(ino).await?.is_some()
                 && tx.metadata_keys(ino).await?.iter().eq([IMPLIED_KEY])
                 && Tx::name_of(&place).is_some_and(|it| part_of(it.0) == part_of(ino))
                 && tree.quotas_of(ino).is_empty()
-                // A link from here to the parent would cross exactly the roles of this directory.
-&& !tree.authorizer.link_crosses_roles(&place.chain, &place.chain[..place.chain.len() - 1], false).await?
-                && tx.permit(Action::Delete, &place).await.is_ok() && (all.iter().any(|it| it.0.key.strip_suffix('/') == Some(key)) || self.emptied_alone(ino).await?)
+                && !self.has_roles(&place.chain).await?
+                && tx.permit(Action::Delete, &place).await.is_ok()
+                && (is_named || self.emptied_alone(ino).await?)
             {
                 remove(tx, &path, true).await?;
                 pending.extend(key.rsplit_once('/').map(|it| it.0));
@@ -228,6 +233,12 @@ impl Bucket {
             }
         }
         Ok(pruned)
+    }
+
+    /// A link from a directory to its parent would cross exactly the roles of that directory.
+    async fn has_roles(&self, chain: &[u64]) -> Result<bool> {
+        let (authorizer, parent) = (&self.files.zone.authorizer, &chain[..chain.len() - 1]);
+        authorizer.link_crosses_roles(chain, parent, false).await
     }
 
     /// Returns whether the caller's session made all removals from a directory. Those of another

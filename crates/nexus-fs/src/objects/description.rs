@@ -56,7 +56,12 @@ pub(super) fn object_of(record: &InodeRecord, stored: Option<&[u8]>) -> Result<O
         is_latest: true,
         content: (!record.is_dir() && record.external_content().is_none()).then(|| etag.clone()),
         size: record.size,
-        modified: Timestamp(record.modified),
+        // An undo or a rename can set the modification time back, which caches would not notice.
+        modified: Timestamp(
+            record
+                .external_content()
+                .map_or(record.changed, |_| record.modified),
+        ),
         owner: record.owner.clone(),
         description: description.unwrap_or_else(|| Description {
             etag,

@@ -24,8 +24,8 @@ impl Bucket {
     /// Lists one page.
     pub async fn list(&self, request: ListObjects) -> Result<ObjectPage> {
         check_count("entries", request.limit, PAGE_MAX)?;
-check_count("bytes", request.base.len(), path::PATH_BYTES_MAX)?;
-let (after, with_history) = (&request.after, request.versions && self.shows_versions);
+        check_count("bytes", request.base.len(), path::PATH_BYTES_MAX)?;
+        let (after, with_history) = (&request.after, request.versions && self.shows_versions);
         let mut walk = KeyWalk::begin(self, &request, with_history).await;
         let older_than = resume(&mut walk, &request, with_history);
         let (mut entries, mut files, mut mounts) = (Entries::new(), Vec::new(), Vec::new());
@@ -37,7 +37,7 @@ let (after, with_history) = (&request.after, request.versions && self.shows_vers
             let wanted = request.limit + 1 - entries.len() - files.len();
             let exists = if entry.kind == MOUNT {
                 mounts.extend(common.is_none().then(|| key.clone()));
-common.is_some()
+                common.is_some()
             } else if entry.is_dir() {
                 self.view()
                     .metadata_value(entry.ino, DESCRIPTION_KEY)
@@ -49,7 +49,7 @@ common.is_some()
                     common.map_or(wanted, |_| 1),
                 );
                 let name = &key[request.base.len()..];
-versions = Box::pin(self.versions(name, &walk.chain, before, limit)).await?;
+                versions = Box::pin(self.versions(name, &walk.chain, before, limit)).await?;
                 !versions.is_empty()
             } else {
                 true
@@ -73,7 +73,10 @@ versions = Box::pin(self.versions(name, &walk.chain, before, limit)).await?;
         let is_truncated = entries.len() > request.limit && request.limit > 0;
         entries.truncate(request.limit);
         Ok(ObjectPage {
-            entries, is_truncated, mounts })
+            entries,
+            is_truncated,
+            mounts,
+        })
     }
 
     /// Adds the objects of those inodes that still exist.
@@ -110,7 +113,8 @@ versions = Box::pin(self.versions(name, &walk.chain, before, limit)).await?;
         key: &str,
         chain: &[u64],
         before: Option<u64>,
-        limit: usize) -> Result<Vec<Object>> {
+        limit: usize,
+    ) -> Result<Vec<Object>> {
         let (path, mut versions) = (path::join(&self.path, key), Vec::new());
         let history = History::open(self, self.view(), &path, chain).await?;
         let mut next = history.latest().await?;
@@ -131,14 +135,17 @@ versions = Box::pin(self.versions(name, &walk.chain, before, limit)).await?;
 
 /// Skips what earlier pages have listed. Returns the last version if its key may have more.
 fn resume(walk: &mut KeyWalk<'_>, request: &ListObjects, with_history: bool) -> Option<u64> {
-let after = &request.after;
-let version = after.version.and_then(VersionId::revision).filter(|_| with_history);
-match (request.common_prefix(&after.key), version) {
-(Some(common), _) => walk.skip(common),
-(None, Some(_)) => walk.seek(after.key.clone()),
-(None, None) => walk.seek(format!("{}\0", after.key)),
-}
-version
+    let after = &request.after;
+    let version = after
+        .version
+        .and_then(VersionId::revision)
+        .filter(|_| with_history);
+    match (request.common_prefix(&after.key), version) {
+        (Some(common), _) => walk.skip(common),
+        (None, Some(_)) => walk.seek(after.key.clone()),
+        (None, None) => walk.seek(format!("{}\0", after.key)),
+    }
+    version
 }
 
 /// Leaves out the metadata, for which the right to list is not enough.

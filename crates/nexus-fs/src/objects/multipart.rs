@@ -11,9 +11,9 @@ use super::bucket::{Bucket, check_count};
 use super::description::arrived;
 use super::write::check_size;
 use crate::path;
-use crate::types::objects::{Body, PARTS_MAX, VersionId, 
-    BeginMultipart, CompleteMultipart, Condition, GetMultipart, Multipart, Object, ObjectContent,
-    Part, PutObject, PutPart, UploadName,
+use crate::types::objects::{
+    BeginMultipart, Body, CompleteMultipart, Condition, GetMultipart, Multipart, Object,
+    ObjectContent, PARTS_MAX, Part, PutObject, PutPart, UploadName, VersionId,
 };
 use crate::uploads::Upload;
 
@@ -28,8 +28,7 @@ impl Bucket {
     pub async fn begin_multipart(&self, request: BeginMultipart) -> Result<u64> {
         let BeginMultipart { key, about } = request;
         self.check_put(&key, &Condition::default(), 0).await?;
-        self
-            .files
+        self.files
             .begin_numbered(&path::join(&self.path, &key), about)
             .await
     }
@@ -58,20 +57,27 @@ impl Bucket {
             description,
         } = request;
         check_size(&name.key, size)?;
-check_count("part", number.wrapping_sub(1) as usize, PARTS_MAX - 1)?;
+        check_count("part", number.wrapping_sub(1) as usize, PARTS_MAX - 1)?;
         let total = self.upload(&name).await?.size_with(number, size).await?;
         // The storage quota already counts the earlier parts.
-let credit = self.files.zone.quotas.storage.credit(total - size);
-self.check_put(&name.key, &Condition::default(), total)
+        let credit = self.files.zone.quotas.storage.credit(total - size);
+        self.check_put(&name.key, &Condition::default(), total)
             .await?;
-drop(credit);
+        drop(credit);
         let (bucket, zone) = (self.clone(), &self.files.zone);
         let attempt = zone.inos.next(&*zone.metastore).await?;
         self.uninterrupted(Box::pin(async move {
             let stored = async {
-                bucket.files.store_numbered(name.id, attempt, size, body.0).await?;
-let description = arrived(&description)?;
-check_count("bytes", description.etag.len() + description.details.len(), PART_DESCRIPTION_BYTES_MAX)?;
+                bucket
+                    .files
+                    .store_numbered(name.id, attempt, size, body.0)
+                    .await?;
+                let description = arrived(&description)?;
+                check_count(
+                    "bytes",
+                    description.etag.len() + description.details.len(),
+                    PART_DESCRIPTION_BYTES_MAX,
+                )?;
                 let part = Part {
                     number,
                     attempt,
@@ -103,12 +109,21 @@ check_count("bytes", description.etag.len() + description.details.len(), PART_DE
 
     /// Joins the parts, and writes the object in one commit.
     pub async fn complete_multipart(&self, request: CompleteMultipart) -> Result<Object> {
-        let CompleteMultipart { name, parts, description, condition } = request;
-let mut bucket = self.clone();
+        let CompleteMultipart {
+            name,
+            parts,
+            description,
+            condition,
+        } = request;
+        let mut bucket = self.clone();
         self.uninterrupted(Box::pin(async move {
             let mut upload = bucket.upload(&name).await?;
             if let Some(revision) = upload.completed_as(&description.etag).await? {
-let version = if bucket.shows_versions { VersionId::Revision(revision) } else { VersionId::Null };
+                let version = if bucket.shows_versions {
+                    VersionId::Revision(revision)
+                } else {
+                    VersionId::Null
+                };
                 return Ok(Object {
                     version,
                     description,
@@ -116,8 +131,8 @@ let version = if bucket.shows_versions { VersionId::Revision(revision) } else { 
                 });
             }
             let (size, body) = upload.join(parts).await?;
-let content = ObjectContent::Streamed(Body(body), Some(size));
-bucket.files.note = Some(Arc::new(upload.completion(&description.etag)));
+            let content = ObjectContent::Streamed(Body(body), Some(size));
+            bucket.files.note = Some(Arc::new(upload.completion(&description.etag)));
             // The parts are about to be removed, so they must not count in addition to the file.
             let _credit = bucket.files.zone.quotas.storage.credit(size);
             let _buffers = nexus_resources::memory::reserve(size.min(JOIN_BYTES)).await?;

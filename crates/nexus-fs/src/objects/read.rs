@@ -14,7 +14,9 @@ use crate::cache::CachedInode;
 use crate::read::was_replaced;
 use crate::resolve::ResolvedPath;
 use crate::steps::TORN_MAX;
-use crate::types::objects::{Body, Object, ObjectName, OpenedObject, ReadObject, S3_CODE, VersionId};
+use crate::types::objects::{
+    Body, Object, ObjectName, OpenedObject, ReadObject, S3_CODE, VersionId,
+};
 
 /// An object that the caller may read.
 pub(super) struct Found {
@@ -43,19 +45,30 @@ impl Bucket {
             ..
         } = self.find(&request.0).await?;
         let Some((state, range)) = state.zip(request.1.clone()) else {
-            return Ok(OpenedObject { object, range: None, body: Body::default() });
+            return Ok(OpenedObject {
+                object,
+                range: None,
+                body: Body::default(),
+            });
         };
         let (caller, end) = (&self.files.caller, range.end.min(object.size));
-let range = range.start.min(end)..end;
+        let range = range.start.min(end)..end;
         let body: ByteStream = if state.record.is_dir() {
             Box::pin(futures::stream::empty())
         } else {
             caller.intercept_read(&path, object.size).await?;
-            caller.while_in_force(caller.tree.content.stream(&state.record, range.clone()).await?)
+            caller.while_in_force(
+                caller
+                    .tree
+                    .content
+                    .stream(&state.record, range.clone())
+                    .await?,
+            )
         };
         Ok(OpenedObject {
             object,
-            range: Some(range), body: Body(body),
+            range: Some(range),
+            body: Body(body),
         })
     }
 

@@ -11,8 +11,8 @@ use nexus_service_api::Target;
 use super::bucket::Bucket;
 use crate::list::{PAGE, visible};
 use crate::records::{DentryRecord, MOUNT, kind_of, unreadable};
-use crate::types::{DirEntry, FileKind, Ino};
 use crate::types::objects::ListObjects;
+use crate::types::{DirEntry, FileKind, Ino};
 use crate::view::Child;
 use crate::{keys, path};
 
@@ -26,8 +26,8 @@ pub(super) struct KeyWalk<'a> {
     /// Whether to include names that exist only in history. The caller checks access to those.
     with_history: bool,
     sees_all: bool,
-/// The length of the start of each key that is not part of its path.
-base_bytes: usize,
+    /// The length of the start of each key that is not part of its path.
+    base_bytes: usize,
     /// The smallest key to return.
     from: String,
     levels: Vec<Level>,
@@ -49,8 +49,12 @@ struct Level {
 }
 
 impl<'a> KeyWalk<'a> {
-    pub(super) async fn begin(bucket: &'a Bucket, request: &'a ListObjects, with_history: bool) -> Self {
-let (prefix, base) = (request.prefix.as_str(), request.base.as_str());
+    pub(super) async fn begin(
+        bucket: &'a Bucket,
+        request: &'a ListObjects,
+        with_history: bool,
+    ) -> Self {
+        let (prefix, base) = (request.prefix.as_str(), request.base.as_str());
         let (files, target) = (
             &bucket.files,
             Target {
@@ -67,7 +71,12 @@ let (prefix, base) = (request.prefix.as_str(), request.base.as_str());
                 .authorizer
                 .sees_all_below(files.context(), target)
                 .await,
-            base_bytes: base.len(), from: prefix.max(base).to_owned(), levels: vec![Level { base: base.to_owned(), ..Level::default() }],
+            base_bytes: base.len(),
+            from: prefix.max(base).to_owned(),
+            levels: vec![Level {
+                base: base.to_owned(),
+                ..Level::default()
+            }],
             chain: bucket.chain.clone(),
         }
     }
@@ -183,7 +192,13 @@ let (prefix, base) = (request.prefix.as_str(), request.base.as_str());
             );
         }
         if !self.sees_all {
-            children = only_visible(self.bucket, &self.chain, &level.base[self.base_bytes..], children).await?;
+            children = only_visible(
+                self.bucket,
+                &self.chain,
+                &level.base[self.base_bytes..],
+                children,
+            )
+            .await?;
         }
         for Child { name, dentry } in children {
             match kind_of(dentry.kind)? {

@@ -21,7 +21,7 @@ use crate::types::objects::{
     Condition, Description, Object, ObjectContent, ObjectName, PutObject, S3_CODE, TagObject,
     VersionId,
 };
-use crate::types::{MkdirOptions, WriteOptions};
+use crate::types::{Etag, MkdirOptions, Stat, WriteOptions};
 use crate::writes::busy;
 
 /// The step that writes an object with its description, and creates the directories above it.
@@ -45,6 +45,7 @@ impl Bucket {
             condition,
         } = request;
         let store = &self.files.zone.content;
+        let mut copying = None;
         let (content, source) = match content {
             ObjectContent::Whole(bytes) => {
                 if !store.is_inline(bytes.len()) {
@@ -54,14 +55,22 @@ impl Bucket {
             }
             ObjectContent::Streamed(body, size) => {
                 self.check_put(&key, &condition, size.unwrap_or(0)).await?;
-                let body = self.files.within_quotas(&self.path_of(&key)?, body.0).await?;
+                let body = self
+                    .files
+                    .within_quotas(&self.path_of(&key)?, body.0)
+                    .await?;
                 (store.store_stream(body, Durability::Sync).await?, None)
             }
             ObjectContent::Shared(bucket, name, hash) => {
-                Box::pin(self.share(&bucket, &name, hash)).await?
+                self.check_put(&key, &condition, 0).await?;
+                let (content, source, from) = Box::pin(self.share(&bucket, &name, hash)).await?;
+                copying = self
+                    .ask_hooks("copy", self.path_of(&key)?, Some(from), content.size)
+                    .await?;
+                (content, Some(source))
             }
         };
-        let (mut description, hash) = (arrived(&description)?, content.etag);
+        let (description, hash) = (arrived(&description)?, content.etag);
         let has_version = self.shows_versions && !key.ends_with('/');
         let put = Put {
             bucket: self.clone(),
@@ -80,24 +89,10 @@ impl Bucket {
         } else {
             VersionId::Null
         };
-        let stat = changed.into_stat();
-        // A hook may have rewritten the content.
-        if let Some(rewritten) = stat.etag.filter(|it| *it != hash) {
-            description = Description {
-                etag: rewritten.to_string(),
-                ..Description::default()
-            };
+        if let Some((hooks, copied)) = self.files.caller.interceptor(false).zip(copying) {
+            hooks.after(copied);
         }
-        Ok(Object {
-            version,
-            is_latest: true,
-            is_delete_marker: false,
-            content: stat.etag.map(|it| it.to_string()),
-            size: stat.size,
-            modified: stat.modified,
-            owner: stat.owner,
-            description,
-        })
+        Ok(written(changed.into_stat(), version, hash, description))
     }
 
     /// Checks a write before its content is stored.
@@ -123,7 +118,7 @@ impl Bucket {
         bucket: &str,
         name: &ObjectName,
         hash: String,
-    ) -> Result<(Stored, Option<Source>)> {
+    ) -> Result<(Stored, Source, String)> {
         let found = Self::open(&self.files, bucket).await?.find(name).await?;
         let state = found.state.filter(|_| found.object.content == Some(hash));
         let state = state
@@ -134,7 +129,8 @@ impl Bucket {
             .await?;
         Ok((
             Stored::of_the_past(&state.record)?,
-            Some(source(SourceKind::Copy, found.ino, &state, found.path)),
+            source(SourceKind::Copy, found.ino, &state, found.path.clone()),
+            found.path,
         ))
     }
 
@@ -162,6 +158,8 @@ impl Bucket {
                     Some(encode(&state.record, &object.description)?),
                 )];
                 set_metadata_of(&mut tx, &place, &set).await?;
+                // Tags do not change the date of an object.
+                tx.inode_mut(found.ino).await?.changed = state.record.changed + 1;
                 if Box::pin(tx.commit(Durability::Sync)).await?.is_some() {
                     return Ok(object);
                 }
@@ -248,6 +246,26 @@ impl Put {
             .with("path", place.resolved_part())),
             None => check(&self.condition, None),
         }
+    }
+}
+
+/// Returns the object after a write of the content `hash`, which a hook may have replaced.
+fn written(stat: Stat, version: VersionId, hash: Etag, mut description: Description) -> Object {
+    if let Some(rewritten) = stat.etag.filter(|it| *it != hash) {
+        description = Description {
+            etag: rewritten.to_string(),
+            ..Description::default()
+        };
+    }
+    Object {
+        version,
+        is_latest: true,
+        is_delete_marker: false,
+        content: stat.etag.map(|it| it.to_string()),
+        size: stat.size,
+        modified: stat.changed,
+        owner: stat.owner,
+        description,
     }
 }
 

@@ -13,7 +13,7 @@ use nexus_tree::journal::Note;
 use serde::{Deserialize, Serialize};
 
 use super::parts::{PART_BYTES, Parts};
-use super::{ PART_ROWS, Upload, UploadRecord, check_sizes, check_total, parse_name};
+use super::{PART_ROWS, Upload, UploadRecord, check_sizes, check_total, parse_name};
 use crate::keys;
 use crate::records::unreadable;
 use crate::session::Session;
@@ -36,8 +36,11 @@ struct PartRecord {
 impl Session {
     pub(crate) async fn begin_numbered(&self, path: &str, about: String) -> Result<u64> {
         check_sizes(0, &about)?;
-        
-        Ok(self.create_upload(path, 0, about, Some(self.now().0)).await?.id)
+
+        Ok(self
+            .create_upload(path, 0, about, Some(self.now().0))
+            .await?
+            .id)
     }
 
     /// Locks an upload that the caller began for `path`.
@@ -49,7 +52,10 @@ impl Session {
     }
 
     /// Lists the caller's unfinished uploads whose paths start with `prefix`.
-    pub(crate) async fn numbered_uploads(&self, prefix: &str) -> Result<Vec<(UploadName, Multipart)>> {
+    pub(crate) async fn numbered_uploads(
+        &self,
+        prefix: &str,
+    ) -> Result<Vec<(UploadName, Multipart)>> {
         let mut found = Vec::new();
         for (record, name) in self.own_uploads().await? {
             if let Some(key) = self
@@ -57,11 +63,14 @@ impl Session {
                 .and_then(|it| it.strip_prefix(prefix))
                 && !record.written
             {
-                let name = UploadName { key: key.to_owned(), id: parse_name(&name)?.1 };
-found.push((name, record.to_multipart(Vec::new())));
+                let name = UploadName {
+                    key: key.to_owned(),
+                    id: parse_name(&name)?.1,
+                };
+                found.push((name, record.to_multipart(Vec::new())));
             }
         }
-        
+
         Ok(found)
     }
 
@@ -82,13 +91,17 @@ found.push((name, record.to_multipart(Vec::new())));
     pub(crate) async fn store_numbered(
         &self,
         id: u64,
-        attempt: u64, size: u64, body: ByteStream,
+        attempt: u64,
+        size: u64,
+        body: ByteStream,
     ) -> Result<()> {
         let (parts, mut body) = (self.attempt(id, attempt), self.caller.while_in_force(body));
         let (mut buffer, mut start) = (BytesMut::new(), 0);
         while let Some(mut piece) = body.next().await.transpose()? {
-            if start + (buffer.len() + piece.len()) as u64 > size { return Err(wrong_size()); }
-while buffer.len() + piece.len() >= PART_BYTES {
+            if start + (buffer.len() + piece.len()) as u64 > size {
+                return Err(wrong_size());
+            }
+            while buffer.len() + piece.len() >= PART_BYTES {
                 buffer.extend_from_slice(&piece.split_to(PART_BYTES - buffer.len()));
                 parts.put(start, buffer.split().freeze()).await?;
                 buffer.reserve(PART_BYTES);
@@ -96,7 +109,9 @@ while buffer.len() + piece.len() >= PART_BYTES {
             }
             buffer.extend_from_slice(&piece);
         }
-        if start + buffer.len() as u64 != size { Err(wrong_size()) } else if buffer.is_empty() {
+        if start + buffer.len() as u64 != size {
+            Err(wrong_size())
+        } else if buffer.is_empty() {
             Ok(())
         } else {
             parts.put(start, buffer.freeze()).await
@@ -128,7 +143,7 @@ impl UploadRecord {
 #[nexus_macros::declare_send]
 impl Upload {
     pub(crate) fn to_multipart(&self, parts: Vec<Part>) -> Multipart {
-        self.kept.to_multipart( parts)
+        self.kept.to_multipart(parts)
     }
 
     pub(crate) fn check_unfinished(&self) -> Result<()> {
@@ -238,8 +253,12 @@ impl Upload {
             .numbered_parts(0, usize::MAX)
             .await?
             .iter()
-            .map(|it| (it.attempt, it.size)).collect();
-        if let Some(part) = parts.iter().find(|it| !stored.remove(&(it.attempt, it.size))) {
+            .map(|it| (it.attempt, it.size))
+            .collect();
+        if let Some(part) = parts
+            .iter()
+            .find(|it| !stored.remove(&(it.attempt, it.size)))
+        {
             return Err(
                 Error::invalid("a part was uploaded again meanwhile; use its new ETag")
                     .with("part", part.number)
@@ -248,25 +267,44 @@ impl Upload {
         }
         let (files, id) = (self.session.clone(), self.id);
         let size = parts.iter().map(|it| it.size).sum();
-let body = stream::iter(parts).flat_map(move |part| files.attempt(id, part.attempt).read(part.size));
-Ok((size, body.boxed()))
+        let body = stream::iter(parts)
+            .flat_map(move |part| files.attempt(id, part.attempt).read(part.size));
+        Ok((size, body.boxed()))
+    }
+
+    /// Returns the row that the commit of the object also writes, so that it is applied only once.
+    /// It takes the unused part number 0.
+    pub(crate) fn completion(&self, etag: &str) -> Note {
+        Note {
+            key: self.part_row(0),
+            value: etag.to_owned().into(),
+        }
+    }
+
+    /// Returns the revision at which the upload was completed, if it was. The ETag must be the same.
+    pub(crate) async fn completed_as(&mut self, etag: &str) -> Result<Option<u64>> {
+        let Some(row) = self
+            .session
+            .zone
+            .first_row(KeyRange::prefix(self.part_row(0)))
+            .await?
+        else {
+            return Ok(None);
+        };
+        if !self.kept.written {
+            self.note_written().await;
+        }
+        if row.value.bytes == etag {
+            Ok(Some(row.value.revision.0))
+        } else {
+            Err(no_upload())
+        }
+    }
 }
 
-/// Returns the row that the commit of the object also writes, so that it is applied only once.
-/// It takes the unused part number 0.
-pub(crate) fn completion(&self, etag: &str) -> Note {
-Note { key: self.part_row(0), value: etag.to_owned().into() }
+fn wrong_size() -> Error {
+    Error::invalid("the part does not have its announced size; send it again")
 }
-
-/// Returns the revision at which the upload was completed, if it was. The ETag must be the same.
-pub(crate) async fn completed_as(&mut self, etag: &str) -> Result<Option<u64>> {
-let Some(row) = self.session.zone.first_row(KeyRange::prefix(self.part_row(0))).await? else { return Ok(None) };
-if !self.kept.written { self.note_written().await; }
-if row.value.bytes == etag { Ok(Some(row.value.revision.0)) } else { Err(no_upload()) }
-}
-}
-
-fn wrong_size() -> Error { Error::invalid("the part does not have its announced size; send it again") }
 
 fn no_upload() -> Error {
     Error::not_found(

@@ -82,6 +82,12 @@ impl Access {
         Ok(())
     }
 
+    async fn admit(&self, access_key: &str) -> S3Result<ZoneClient> {
+        let admitted = self.0.call.admit(access_key).await;
+        self.0.is_audited.store(true, Relaxed);
+        admitted.map_err(|error| self.refuse(error))
+    }
+
     fn refuse(&self, error: Error) -> S3Error {
         self.0.call.report(&error);
         self.0.is_audited.store(true, Relaxed);
@@ -112,18 +118,32 @@ impl S3Auth for Access {
 }
 
 /// Refuses anonymous requests. `s3s` would read a whole form before it calls [`S3Access::check`].
+/// It also takes the verified requests that need a [second pass](operations::second_pass).
 #[async_trait]
 impl S3Route for Access {
-    fn is_match(&self, _: &Method, _: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {
+    fn is_match(
+        &self,
+        method: &Method,
+        uri: &Uri,
+        headers: &HeaderMap,
+        _: &mut Extensions,
+    ) -> bool {
         !self.0.has_secret.load(Relaxed)
+            || (!self.0.is_form && operations::needs_second_pass(method, uri, headers))
     }
 
-    async fn check_access(&self, _: &mut S3Request<Body>) -> S3Result {
-        Err(anonymous())
+    async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result {
+        request.credentials.as_ref().map(drop).ok_or_else(anonymous)
     }
 
-    async fn call(&self, _: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        Err(anonymous())
+    async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
+        let access_key = &request
+            .credentials
+            .as_ref()
+            .ok_or_else(anonymous)?
+            .access_key;
+        let zone = self.admit(access_key).await?;
+        operations::second_pass(buckets(zone), request).await
     }
 }
 
@@ -131,13 +151,7 @@ impl S3Route for Access {
 impl S3Access for Access {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result {
         let access_key = &context.credentials().ok_or_else(anonymous)?.access_key;
-        let zone = self
-            .0
-            .call
-            .admit(access_key)
-            .await
-            .map_err(|error| self.refuse(error))?;
-        self.0.is_audited.store(true, Relaxed);
+        let zone = self.admit(access_key).await?;
         let is_content = matches!(
             context.s3_op().name(),
             "PutObject" | "PostObject" | "UploadPart"

@@ -1,5 +1,6 @@
 //! What every operation has at hand: the caller's buckets, the request's headers, and conversions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -35,6 +36,7 @@ pub(crate) struct Buckets {
 pub(super) struct Call {
     pub buckets: Buckets,
     pub headers: HeaderMap,
+    pub verbatim: Verbatim,
 
     pub trailers: Option<TrailingHeaders>,
     /// Response headers for which the output has no field.
@@ -45,6 +47,10 @@ pub(super) struct Call {
 
 #[derive(Clone)]
 pub(super) struct Document(pub String);
+
+/// The content headers that were kept from `s3s`.
+#[derive(Clone, Default)]
+pub(super) struct Verbatim(pub BTreeMap<String, String>);
 
 impl Call {
     /// Checks a request for an operation, and separates its input.
@@ -80,7 +86,8 @@ impl Call {
         Ok(Self {
             buckets,
             headers,
-            trailers,
+            verbatim: extensions.remove().unwrap_or_default(),
+            trailers: trailers.or_else(|| extensions.remove()),
             extra: HeaderMap::new(),
             document: None,
         })
@@ -191,6 +198,10 @@ impl Buckets {
 pub(crate) fn finish(response: &mut HttpResponse) {
     if let Some(Document(text)) = response.extensions_mut().remove() {
         *response.body_mut() = Body::from(text);
+    }
+    // An XML parser reads a bare carriage return as a line feed. Only documents are in memory.
+    if let Some(xml) = response.body().bytes().filter(|it| it.contains(&b'\r')) {
+        *response.body_mut() = Body::from(String::from_utf8_lossy(&xml).replace('\r', "&#13;"));
     }
     // A form that breaks its policy is denied. `s3s` calls the policy invalid.
     if response.status() == StatusCode::BAD_REQUEST

@@ -6,7 +6,8 @@ use nexus_dispatch::requests::InBucket;
 use nexus_kernel::ByteStream;
 use nexus_types::objects::{Object, ObjectContent, ObjectName, OpenedObject, PutObject};
 use s3s::dto::{
-    CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopyPartResult, CopySource, ETagCondition, Range, UploadPartCopyInput, UploadPartCopyOutput,
+    CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopyPartResult, CopySource, ETagCondition,
+    Range, UploadPartCopyInput, UploadPartCopyOutput,
 };
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
@@ -52,26 +53,28 @@ pub(super) async fn object(
         .map(|it| Algorithm::named(it.as_str()))
         .transpose()?;
     let mut details = Details::of(&original.description);
-let is_in_place = source.bucket == input.bucket && source.name.key == input.key && source.name.version.is_none();
-if is_in_place && call.header("if-match").is_none() {
-// The copy must not revert a concurrent write.
-call.headers.extend(header_map(&[("if-match", &original.description.etag)]));
-}
+    let is_in_place = source.bucket == input.bucket
+        && source.name.key == input.key
+        && source.name.version.is_none();
+    if is_in_place && call.header("if-match").is_none() {
+        // The copy must not revert a concurrent write.
+        call.headers
+            .extend(header_map(&[("if-match", &original.description.etag)]));
+    }
     if replaces(call, "x-amz-metadata-directive")? {
         let Details {
             headers,
             expires,
             metadata,
             ..
-        } = take_details!(input)?;
+        } = take_details!(call, input)?;
         details = Details {
             headers,
             expires,
             metadata,
             ..details
         };
-    } else if is_in_place && algorithm.is_none()
-    {
+    } else if is_in_place && algorithm.is_none() {
         return Err(s3_error!(
             InvalidRequest,
             "a copy of an object onto itself must replace its metadata"
@@ -194,8 +197,12 @@ impl Source {
     }
 
     async fn read(&self, call: &Call) -> S3Result<(Object, u64, ByteStream)> {
-        let OpenedObject { object, range, body } = self.find(call, true).await?;
-Ok((object, range.map_or(0, |it| it.end - it.start), body.0))
+        let OpenedObject {
+            object,
+            range,
+            body,
+        } = self.find(call, true).await?;
+        Ok((object, range.map_or(0, |it| it.end - it.start), body.0))
     }
 
     /// Shares the content, unless it needs a new checksum or lies in another zone or store.
@@ -211,7 +218,11 @@ Ok((object, range.map_or(0, |it| it.end - it.start), body.0))
             announced.details.checksum.as_ref().map(|it| it.0),
         );
         announced.algorithm = announced.algorithm.or(stored);
-        if let Some(hash) = original.content.clone().filter(|_| announced.algorithm == stored) {
+        if let Some(hash) = original
+            .content
+            .clone()
+            .filter(|_| announced.algorithm == stored)
+        {
             let description = announced
                 .details
                 .describe(original.description.etag.clone(), announced.tags.clone());

@@ -34,8 +34,9 @@ pub(super) struct Details {
 
 /// Takes the [`Details`] out of the input of any operation that creates an object.
 macro_rules! take_details {
-    ($input:expr) => {
+    ($call:expr, $input:expr) => {
         $crate::operations::details::Details::new(
+            $call.verbatim.0.clone(),
             [
                 ("cache-control", $input.cache_control.take()),
                 ("content-disposition", $input.content_disposition.take()),
@@ -53,11 +54,11 @@ pub(super) use take_details;
 
 impl Details {
     pub(super) fn new(
+        mut headers: BTreeMap<String, String>,
         given: [(&str, Option<String>); 5],
         expires: Option<Timestamp>,
         metadata: BTreeMap<String, String>,
     ) -> S3Result<Self> {
-        let mut headers = BTreeMap::new();
         for (name, value) in given {
             let mut value = value.unwrap_or_default();
             if name == "content-encoding" {

@@ -106,9 +106,9 @@ pub(super) async fn versions(
     )?;
     let marker = input.key_marker.unwrap_or_default();
     let version = input.version_id_marker.unwrap_or_default();
-let mut request = query.after(&marker, Some(&*version).filter(|it| !it.is_empty()))?;
-request.versions = true;
-let page = call.buckets.send(&input.bucket, request).await?;
+    let mut request = query.after(&marker, Some(&*version).filter(|it| !it.is_empty()))?;
+    request.versions = true;
+    let page = call.buckets.send(&input.bucket, request).await?;
     let (mut versions, mut markers, mut last_version) = (Vec::new(), Vec::new(), None);
     for (key, object) in &page.entries {
         let version_id = object
@@ -183,7 +183,7 @@ pub(super) async fn uploads(
     let (mut uploads, mut prefixes, mut is_truncated) = (Vec::new(), Vec::new(), false);
     let mut last = (marker.as_str(), id.unwrap_or(u64::MAX));
     all.sort_by(|a, b| a.0.cmp(&b.0));
-for (name, upload) in &all {
+    for (name, upload) in &all {
         let (key, id) = (name.key.as_str(), name.id);
         let common = request.common_prefix(key);
         let position = common.map_or((key, id), |common| (common, 0));
@@ -254,7 +254,8 @@ impl Query {
             prefix: self.prefix.clone(),
             delimiter: self.delimiter.clone(),
             after,
-            versions: false, base: String::new(),
+            versions: false,
+            base: String::new(),
             limit: self.limit,
         })
     }

@@ -59,7 +59,7 @@ pub(super) async fn create(
         }
     };
     let plan = Plan {
-        details: take_details!(input)?,
+        details: take_details!(call, input)?,
         tags: tags::of_header(input.tagging.as_deref())?,
         algorithm,
         is_full_object,

@@ -59,6 +59,9 @@ macro_rules! serve {
         let checksum = checksum.filter(|_| $input.checksum_mode.is_some());
         let parts = wanted.part.map(|_| details.part_sizes().len() as i32);
         let mut stored = |name: &str| details.headers.remove(name);
+        if let Some(text) = stored("expires").filter(|_| $input.response_expires.is_none()) {
+            $call.extra.extend(header_map(&[("expires", &text)]));
+        }
         let content_type = $input.response_content_type.or(stored("content-type"));
         let mut output = $output {
             accept_ranges: Some("bytes".to_owned()),
@@ -115,19 +118,29 @@ pub(super) async fn open(
     wanted: Option<Wanted>,
 ) -> S3Result<OpenedObject> {
     let mut range = wanted.as_ref().and_then(Wanted::likely_range);
-for _ in 0..OPENS_MAX {
-let opened = read(call, bucket, ReadObject(name.clone(), range)).await?;
-// The caller reports why the object is not as wanted.
-let selected = wanted.as_ref().and_then(|it| it.select(&opened.object).ok());
-range = selected.map(|it| it.unwrap_or(0..u64::MAX));
-if range.as_ref().is_none_or(|it| opened.range == Some(it.start..it.end.min(opened.object.size))) { return Ok(opened); }
-}
-Err(s3_error!(SlowDown, "the object keeps changing its size; try again"))
+    for _ in 0..OPENS_MAX {
+        let opened = read(call, bucket, ReadObject(name.clone(), range)).await?;
+        // The caller reports why the object is not as wanted.
+        let selected = wanted
+            .as_ref()
+            .and_then(|it| it.select(&opened.object).ok());
+        range = selected.map(|it| it.unwrap_or(0..u64::MAX));
+        if range
+            .as_ref()
+            .is_none_or(|it| opened.range == Some(it.start..it.end.min(opened.object.size)))
+        {
+            return Ok(opened);
+        }
+    }
+    Err(s3_error!(
+        SlowDown,
+        "the object keeps changing its size; try again"
+    ))
 }
 
 async fn read(call: &Call, bucket: &str, request: ReadObject) -> S3Result<OpenedObject> {
-let names_version = request.0.version.is_some();
-let opened = call.buckets.send(bucket, request).await?;
+    let names_version = request.0.version.is_some();
+    let opened = call.buckets.send(bucket, request).await?;
     if !opened.object.is_delete_marker {
         return Ok(opened);
     }
@@ -150,16 +163,20 @@ let opened = call.buckets.send(bucket, request).await?;
 }
 
 impl Wanted {
-/// Returns the range to open before the object is known, if there is a good guess.
-fn likely_range(&self) -> Option<Range<u64>> {
-match self.range {
-_ if self.part.is_some() || self.if_none_match.is_some() || self.if_modified_since.is_some() => None,
-Some(dto::Range::Suffix { .. }) => None,
-Some(range) => range.check(u64::MAX).ok(),
-None => Some(0..u64::MAX),
-}
-}
-
+    /// Returns the range to open before the object is known, if there is a good guess.
+    fn likely_range(&self) -> Option<Range<u64>> {
+        match self.range {
+            _ if self.part.is_some()
+                || self.if_none_match.is_some()
+                || self.if_modified_since.is_some() =>
+            {
+                None
+            }
+            Some(dto::Range::Suffix { .. }) => None,
+            Some(range) => range.check(u64::MAX).ok(),
+            None => Some(0..u64::MAX),
+        }
+    }
 
     /// Checks the conditions in the order of RFC 9110. Returns the range, unless it is everything.
     pub(super) fn select(&self, object: &Object) -> S3Result<Option<Range<u64>>> {

@@ -19,18 +19,25 @@ pub(super) struct Recording(Arc<Mutex<Vec<u8>>>);
 
 /// Records the first `bytes_max` bytes of a body, unless it is the content of an object or a part.
 pub(crate) fn record(head: &mut Parts, body: Body, bytes_max: usize) -> Body {
-    let (path, query) = (head.uri.path().trim_matches('/'), head.uri.query().unwrap_or_default());
+    let (path, query) = (
+        head.uri.path().trim_matches('/'),
+        head.uri.query().unwrap_or_default(),
+    );
     let is_document = !path.contains('/') || query.split(['&', '=']).any(|name| name == "tagging");
-    if !(head.method == Method::POST || (head.method == Method::PUT && is_document)) || body.bytes().is_some() {
+    if !(head.method == Method::POST || (head.method == Method::PUT && is_document))
+        || body.bytes().is_some()
+    {
         return body;
     }
     let recording = Recording::default();
     head.extensions.insert(recording.clone());
-    let recorded = body.map_err(std::io::Error::other).inspect_ok(move |piece| {
-        let mut kept = recording.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let length = piece.len().min(bytes_max - kept.len());
-        kept.extend_from_slice(&piece[..length]);
-    });
+    let recorded = body
+        .map_err(std::io::Error::other)
+        .inspect_ok(move |piece| {
+            let mut kept = recording.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let length = piece.len().min(bytes_max - kept.len());
+            kept.extend_from_slice(&piece[..length]);
+        });
     StreamingBlob::wrap(recorded).into()
 }
 
@@ -57,7 +64,10 @@ fn check_document(body: &[u8], operation: &str, headers: &HeaderMap) -> S3Result
             _ => (name == "content-md5").then(|| BASE64_STANDARD.encode(Md5::checksum(body))),
         };
         if computed.is_some_and(|computed| *sent != computed) {
-            return Err(s3_error!(BadDigest, "the body does not match {name}; send it again"));
+            return Err(s3_error!(
+                BadDigest,
+                "the body does not match {name}; send it again"
+            ));
         }
     }
     Ok(())
@@ -65,17 +75,33 @@ fn check_document(body: &[u8], operation: &str, headers: &HeaderMap) -> S3Result
 
 /// Checks the fields that come before the file.
 fn check_fields(form: &str) -> S3Result {
-    let boundary = form.lines().find(|line| line.starts_with("--")).unwrap_or("--");
-    for (head, value) in form.split(boundary).filter_map(|part| part.split_once("\r\n\r\n")) {
+    let boundary = form
+        .lines()
+        .find(|line| line.starts_with("--"))
+        .unwrap_or("--");
+    for (head, value) in form
+        .split(boundary)
+        .filter_map(|part| part.split_once("\r\n\r\n"))
+    {
         let (head, value) = (head.to_ascii_lowercase(), value.trim().as_bytes());
-        match head.split_once("name=\"").and_then(|it| it.1.split('"').next()).unwrap_or_default() {
+        match head
+            .split_once("name=\"")
+            .and_then(|it| it.1.split('"').next())
+            .unwrap_or_default()
+        {
             "file" => return Ok(()),
             "acl" => refusals::check("x-amz-acl", value)?,
             name @ ("tagging" | "if-match" | "if-none-match") => {
-                return Err(s3_error!(NotImplemented, "Nexus does not support {name} in a form; use PutObject"));
+                return Err(s3_error!(
+                    NotImplemented,
+                    "Nexus does not support {name} in a form; use PutObject"
+                ));
             }
             name => refusals::check(name, value)?,
         }
     }
-    Err(s3_error!(MalformedPOSTRequest, "the form has no field named file"))
+    Err(s3_error!(
+        MalformedPOSTRequest,
+        "the form has no field named file"
+    ))
 }

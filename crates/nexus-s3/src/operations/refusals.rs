@@ -66,14 +66,25 @@ pub(super) fn check_parameter(operation: &str, name: &str, value: &str) -> S3Res
         "delete_object" => name == "versionId",
         // A subresource has no value. Browsers and proxies add parameters of their own to reads.
         "get_object" | "head_object" | "list_objects" => {
-            name != "uploadId" && (!value.is_empty() || ["prefix", "delimiter", "marker"].contains(&name))
+            name != "uploadId"
+                && (!value.is_empty() || ["prefix", "delimiter", "marker"].contains(&name))
         }
         _ => true,
     };
     let lower = name.to_ascii_lowercase();
-    let is_of_signature = ["awsaccesskeyid", "expires", "signature", "content-type", "content-md5"].contains(&&*lower);
+    let is_of_signature = [
+        "awsaccesskeyid",
+        "expires",
+        "signature",
+        "content-type",
+        "content-md5",
+    ]
+    .contains(&&*lower);
     if is_known || is_of_signature || lower.starts_with("x-") {
         return Ok(());
     }
-    Err(s3_error!(NotImplemented, "Nexus does not support {name:?} in this request"))
+    Err(s3_error!(
+        NotImplemented,
+        "Nexus does not support {name:?} in this request"
+    ))
 }

@@ -101,7 +101,8 @@ fn encode(tags: Vec<Tag>, count_max: usize) -> S3Result<String> {
         {
             return Err(s3_error!(
                 InvalidTag,
-                "give at most {count_max} tags, with different keys of 1 to 128 printable characters and values of up to 256"
+                "give at most {count_max} tags, with different keys of 1 to 128 printable \
+                 characters and values of up to 256"
             ));
         }
     }

@@ -17,7 +17,7 @@ pub(super) async fn put(call: &mut Call, mut input: PutObjectInput) -> S3Result<
     let checksum = checksum_fields!(input).take()?;
     let md5 = call.header("content-md5");
     let mut announced = Announced::new(call, input.content_length, md5, checksum)?;
-    announced.details = take_details!(input)?;
+    announced.details = take_details!(call, input)?;
     announced.tags = tags::of_header(input.tagging.as_deref())?;
     let object = store(
         call,
@@ -78,7 +78,7 @@ pub(super) async fn post(call: &mut Call, mut form: PostObjectInput) -> S3Result
         form.content_md5.as_deref(),
         checksum,
     )?;
-    announced.details = take_details!(form)?;
+    announced.details = take_details!(call, form)?;
     announced.tags = tags::of_header(form.tagging.as_deref())?;
     let object = store(call, &form.bucket, form.key, announced, incoming(form.body)).await?;
     Ok(PostObjectOutput {

@@ -13,12 +13,23 @@ use crate::shared::Shared;
 /// This is enough for the longest keys in a batch, and for the most parts of an upload.
 pub(super) const FRAME_BYTES_MAX: usize = 4 << 20;
 
-pub(super) async fn send(shared: Shared, request: Request<Streaming<BucketFrame>>) -> Result<Answers<BucketFrame>> {
+pub(super) async fn send(
+    shared: Shared,
+    request: Request<Streaming<BucketFrame>>,
+) -> Result<Answers<BucketFrame>> {
     let zone = shared.client_of(request.extensions(), None)?;
     if zone.context().principal.guest().is_none() {
-        return Err(Error::denied("this method serves only mounts; use the S3 protocol"));
+        return Err(Error::denied(
+            "this method serves only mounts; use the S3 protocol",
+        ));
     }
-    let frames = request.into_inner().map_ok(|frame| frame.data).map_err(interrupted);
+    let frames = request
+        .into_inner()
+        .map_ok(|frame| frame.data)
+        .map_err(interrupted);
     let answer = serve_bucket_frames(zone, Box::pin(frames)).await?;
-    Ok(answer.map_ok(|data| BucketFrame { data }).map_err(status).boxed())
+    Ok(answer
+        .map_ok(|data| BucketFrame { data })
+        .map_err(status)
+        .boxed())
 }
