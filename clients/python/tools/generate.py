@@ -35,6 +35,10 @@ FOR_BROWSERS_AND_TUS = {
 }
 # `set_attributes` has a hand-written route, and so no policy. A plugin's command may have effects.
 RETRY = {"set_attributes": "with_key", "call_plugin": "never"}
+# Only a node may send these arguments, when it forwards a request across a mount.
+INTERNAL = {("why", "groups")}
+# A report with one of these fields has that field's truth value.
+OUTCOMES = {"applied", "allowed"}
 RENAMED = {"list": "list_directory"}
 PATHS = {"path", "path_prefix", "to_path", "from", "to", "fork", "into", "of", "existing", "directory", "prefix"}
 POINTS = {"at", "since", "until"}
@@ -172,6 +176,9 @@ class Types:
                 text += f"    {identifier(key)}: bool = {field.get('default', False)}\n"
             else:
                 text += f"    {identifier(key)}: {optional(annotation)} = None\n"
+        for key in fields:
+            if key in OUTCOMES and fields[key].get("type") == "boolean":
+                text += f"\n    def __bool__(self) -> bool:\n        return self.{key}\n"
         self.models[name] = text
         return name
 
@@ -222,7 +229,7 @@ def signature(types: Types, name: str, operation: Schema) -> list[str]:
         return f"{identifier(key)}: {optional(annotation)} = {default}"
 
     positional = required or [key for key in fields if key == "query"]
-    named = [declared(key) for key in fields if key not in positional]
+    named = [declared(key) for key in fields if key not in positional and (name, key) not in INTERNAL]
     return ["self", *map(declared, positional), *(["*", *named] if named else [])]
 
 

@@ -120,7 +120,7 @@ def test_an_undo_does_not_set_the_date_back(node, s3, bucket):
 def test_hooks_can_refuse_a_copy_and_the_deletion_of_a_version(tmp_path):
     program = tmp_path / "hooks/no"
     program.parent.mkdir()
-    program.write_text("#!/bin/sh\ncat >/dev/null\nexit 1\n")
+    program.write_text("#!/bin/sh\ncat >/dev/null\nexit 2\n")
     program.chmod(0o755)
     with Node(tmp_path, "--set", f"hooks.programs={program.parent}") as node:
         s3, name = node.s3(), {"Bucket": "hooked", "Key": "a"}

@@ -37,7 +37,7 @@ class AsyncOpenable(ABC):
                 reader.closed = True
                 await download.close()
         elif mode in ("wb", "xb", "ab"):
-            writer = AsyncWriter(upload := self._upload(mode[0], if_match, parents))
+            writer = AsyncWriter(upload := await self._upload(mode[0], if_match, parents))
             try:
                 yield writer
                 writer.result = await upload.commit()
@@ -49,7 +49,7 @@ class AsyncOpenable(ABC):
     @abstractmethod
     async def _download(self, if_match: str | None, parents: bool) -> AsyncDownload: ...
     @abstractmethod
-    def _upload(self, mode: str, if_match: str | None, parents: bool) -> AsyncUpload: ...
+    async def _upload(self, mode: str, if_match: str | None, parents: bool) -> AsyncUpload: ...
 
 
 class AsyncReader:
@@ -102,6 +102,9 @@ class AsyncWriter:
 
     async def write(self, data: bytes | bytearray | memoryview) -> int:
         return await self._upload.write(memoryview(data))
+
+    async def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        return await self._upload.seek(offset, whence)
 
     def tell(self) -> int:
         return self._upload.position

@@ -9,7 +9,7 @@ import anyio
 
 from ._request import PIECE_BYTES
 
-Source: TypeAlias = Iterable[bytes] | AsyncIterable[bytes]
+Source: TypeAlias = Iterable[bytes | str] | AsyncIterable[bytes | str]
 
 sleep = asyncio.sleep
 run_blocking = asyncio.to_thread
@@ -28,7 +28,7 @@ def has_ended(owner: Any) -> bool:
     return bool(owner[0] != os.getpid() or owner[1].is_closed())
 
 
-async def pieces(source: Source) -> AsyncGenerator[bytes]:
+async def pieces(source: Source) -> AsyncGenerator[bytes | str]:
     # Iterating over a file would yield lines, which have no maximum length.
     if isinstance(source, AsyncIterable):
         if hasattr(source, "read"):

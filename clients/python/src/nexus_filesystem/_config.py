@@ -29,6 +29,10 @@ class Config:
     ca_file: str | None
     use_proxies: bool
 
+    def identity(self) -> str:
+        """Returns a value that is equal for the same nodes, zone and key, and does not reveal the key."""
+        return hashlib.sha256(ascii((sorted(self.urls), self.zone, self.key)).encode()).hexdigest()
+
     def ssl_context(self) -> ssl.SSLContext:
         return _pinned(self.fingerprint) if self.fingerprint else ssl.create_default_context(cafile=self.ca_file)
 
@@ -60,11 +64,12 @@ def resolve(
     if key is None:
         key = variables.get("NEXUS_API_KEY")
     if key is None and (key_file := variables.get("NEXUS_KEY_FILE")):
-        key = Path(key_file).expanduser().read_text("utf-8").strip()
+        key = Path(key_file).expanduser().read_text("utf-8-sig")
     profile = _profile() if use_environment and (url is None or key is None) else {}
     urls, url_zone = _parse(profile.get("url", _DEFAULT_URL) if url is None else url)
     if key is None and profile and _parse(profile["url"])[0] == urls:
         key = profile.get("key")
+    key = key and key.strip()
     if zone is None:
         zone = (
             variables.get("NEXUS_ZONE") or url_zone if url is None else url_zone or variables.get("NEXUS_ZONE") or None
@@ -75,7 +80,7 @@ def resolve(
     if fingerprint is None and ca_file is None and use_environment:
         fingerprint = variables.get("NEXUS_FINGERPRINT") or _known_fingerprint(urls[0])
     if fingerprint is not None:
-        fingerprint = fingerprint.lower().rpartition("=")[2].removeprefix("sha256:").replace(":", "")
+        fingerprint = fingerprint.strip().lower().rpartition("=")[2].removeprefix("sha256:").replace(":", "")
         if not re.fullmatch("[0-9a-f]{64}", fingerprint):
             raise InvalidArgumentError("invalid fingerprint; expected sha256: and 64 hexadecimal digits")
     if fingerprint and ca_file:
@@ -86,7 +91,7 @@ def resolve(
 
 
 def _parse(url: str | Sequence[str]) -> tuple[tuple[str, ...], str | None]:
-    text = (url if isinstance(url, str) else ",".join(url)).rstrip("/")
+    text = (url if isinstance(url, str) else ",".join(url)).strip().rstrip("/")
     nodes, *zone = re.split(r"(?<!/)/zone:(?=[^,/]+$)", text)
     urls = tuple(one.strip().rstrip("/") for one in nodes.split(","))
     if not all((match := _URL.fullmatch(one)) and int((match[2] or ":0")[1:]) < 65536 for one in urls):

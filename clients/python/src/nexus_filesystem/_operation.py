@@ -5,7 +5,9 @@ from __future__ import annotations
 import functools
 import inspect
 import json
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator
+import re
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator, Mapping
+from contextvars import ContextVar
 from types import MethodType
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, get_type_hints, overload
 from urllib.parse import quote
@@ -16,6 +18,9 @@ from .errors import InvalidArgumentError
 
 P = ParamSpec("P")
 R = TypeVar("R")
+
+# The names of the open `session` blocks by scope, for both kinds of client.
+sessions: ContextVar[Mapping[object, str]] = ContextVar("nexus_sessions")
 
 
 class Caller:
@@ -57,7 +62,9 @@ class Declaration:
                 route = route.replace(f"{{{name}}}", quote(to_text(value), safe=""))
             elif value is not None or parameter.default is ...:
                 fields[name.removesuffix("_")] = to_text(value) if parameter.annotation.startswith("Point") else value
-        wait = 60 if "wait" in fields else fields.get("wait_ms", fields.get("timeout_ms", 0)) / 1000
+        wait = (
+            _seconds(fields["wait"]) if "wait" in fields else fields.get("wait_ms", fields.get("timeout_ms", 0)) / 1000
+        )
         if not self._body:
             return Request(self._method, route, fields, retry=self._retry, wait=wait)
         body = json.dumps(fields, default=to_json, ensure_ascii=False, allow_nan=False).encode()
@@ -105,3 +112,9 @@ def stream(
     method: str, route: str, body: bool = False, retry: Retry = "never"
 ) -> Callable[[Callable[Concatenate[Any, P], Iterator[R]]], Stream[P, R]]:
     return lambda function: Stream(function, method, route, body, retry)
+
+
+def _seconds(wait: object) -> float:
+    """Parses the `wait` of a long poll. Any other form counts as the longest wait that a node allows."""
+    match = re.fullmatch(r"(\d+)(ms|s|)", to_text(wait))
+    return int(match[1]) / (1000 if match[2] == "ms" else 1) if match else 60

@@ -81,6 +81,12 @@ class PureNexusPath:
     def match(self, pattern: str) -> bool:
         return self._pure.match(pattern)
 
+    def absolute(self) -> Self:
+        return self
+
+    def is_absolute(self) -> bool:
+        return True
+
     def as_posix(self) -> str:
         return str(self)
 

@@ -89,6 +89,13 @@ class Writer(io.BufferedIOBase):
     def writable(self) -> bool:
         return True
 
+    def seekable(self) -> bool:
+        # `TextIOWrapper` places a byte order mark correctly only in a seekable file.
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        return self._upload.seek(offset, whence)
+
     def tell(self) -> int:
         return self._upload.position
 

@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 from ._request import PIECE_BYTES
 
-Source: TypeAlias = Iterable[bytes]
+Source: TypeAlias = Iterable[bytes | str]
 
 sleep = time.sleep
 run_blocking = operator.call
@@ -25,7 +25,7 @@ def has_ended(owner: object) -> bool:
     return owner != os.getpid()
 
 
-def pieces(source: Source) -> Generator[bytes]:
+def pieces(source: Source) -> Generator[bytes | str]:
     # Iterating over a file would yield lines, which have no maximum length.
     if hasattr(source, "read"):
         while piece := source.read(PIECE_BYTES):

@@ -5,6 +5,7 @@ import pickle
 import posixpath
 import random
 import tomllib
+from functools import partial
 from pathlib import Path
 
 import duckdb
@@ -136,6 +137,7 @@ def test_a_failed_transaction_writes_nothing(fs, root):
         (lambda: fs.open(f"{root}/taken", "ab"), "cannot append"),
         (lambda: fs.open(f"{root}/taken", "wb"), "close the file"),
         (lambda: fs.transaction.start(), "nested"),
+        (lambda: fs.pipe(f"{root}/huge", bytes(48 << 20)), "less than 48 MiB"),
     ]:
         with pytest.raises(errors.NexusError, match=cause), fs.transaction:
             fs.pipe(f"{root}/small", b"small")
@@ -227,3 +229,70 @@ def test_pandas_pyarrow_and_duckdb_read_the_present_and_the_past(fs, nx, root):
             assert database.sql(f"select sum(n) from '{now}/out.parquet'").fetchall() == [(total,)]
         database.sql(f"copy ({growth}) to '{now}/parts' (format parquet, partition_by year)")
         assert pandas.read_parquet(f"{now}/parts").n.sum() == 27
+
+
+def test_a_large_transaction_stages_nothing_and_keeps_who_may_read(fs, nx, root):
+    ann, eve = (
+        fsspec.filesystem("nexus", key=nx.create_key(name, name, "read-only").secret) for name in ("ann", "eve")
+    )
+    secret, link = f"{root}/private/secret", f"{root}/link"
+    fs.pipe(secret, b"old")
+    nx.symlink(secret, link)
+    assert eve.exists(link)
+    nx.restrict(root / "private")
+    who = ann.client.whoami()
+    nx.share(secret, f"{who.kind}:{who.id}", role="viewer")
+    with nx.session(root.name), fs.transaction:
+        fs.pipe(link, LARGE)
+    assert (ann.size(secret), eve.exists(link)) == (len(LARGE), False)
+    assert [change.path for record in nx.history(session=root.name) for change in record.changes] == [secret]
+
+
+def test_pandas_takes_an_endpoint_and_reports_a_refusal(node, nx, root):
+    url, options = (root / "a").as_uri(), {"endpoint_url": node.url, "key": node.key}
+    pandas.DataFrame({"n": [1]}).to_parquet(url, storage_options=options)
+    past = (root / "a").at(nx.revision().revision).as_uri()
+    nx.remove(root / "a")
+    assert list(pandas.read_parquet(past, storage_options=options).n) == [1]
+    with pytest.raises(errors.UnauthenticatedError):
+        pandas.read_csv(url, storage_options=options | {"key": "sk-wrong"})
+    for wrong, advice in [({"url": node.url}, "`endpoint_url`"), ({"anon": True}, "`key`")]:
+        with pytest.raises(errors.NexusError, match=advice):
+            fsspec.filesystem("nexus", **wrong)
+
+
+def test_an_existing_name_is_not_a_pattern(fs, root, tmp_path):
+    fs.pipe({f"{root}/{name}": name.encode() for name in ("f[1]", "f1", "g?", "g1", "[id]/p", "i/p")})
+    assert fs.cat(f"{root}/f[1]") == b"f[1]"
+    fs.copy(f"{root}/f[1]", f"{root}/copy")
+    fs.copy(f"{root}/[id]", f"{root}/i", recursive=True)
+    fs.get(f"{root}/f[1]", str(tmp_path))
+    fs.put(f"{tmp_path}/f[1]", f"{root}/put")
+    fs.mv(f"{root}/f[1]", f"{root}/moved")
+    fs.rm([f"{root}/g?", f"{root}/[id]/*"])
+    fs.rm(f"{root}/[id]", recursive=True)
+    left = {name.removeprefix(f"{root}/"): data.decode() for name, data in fs.cat(fs.find(root)).items()}
+    copies = dict.fromkeys(["copy", "put", "moved"], "f[1]")
+    assert left == {"f1": "f1", "g1": "g1", "i/p": "i/p", "i/[id]/p": "[id]/p", **copies}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-32"])
+def test_a_file_gets_one_byte_order_mark(fs, root, encoding):
+    path = root / "f"
+    for opener in (path.open, partial(fs.open, path), partial(fsspec.open, path.as_uri())):
+        for mode, expected in [("at", "é"), ("at", "éé"), ("wt", "é")]:
+            with opener(mode, encoding=encoding) as file:
+                file.write("é")
+            assert path.read_bytes() == expected.encode(encoding)
+        path.unlink()
+    with fs.transaction:
+        fs.write_text(path, "é", encoding)
+    assert path.read_bytes() == "é".encode(encoding)
+
+
+def test_a_url_follows_a_session_block(fs, nx, root):
+    with pytest.raises(KeyError, match="was undone"), nx.session(undo_on_error=True):
+        pandas.DataFrame({"n": [1]}).to_csv(f"nexus:/{root}/a.csv")
+        pandas.DataFrame({"n": [1]}).to_parquet(f"nexus:/{root}/a.parquet")
+        raise KeyError
+    assert fs.ls(root) == []

@@ -78,7 +78,7 @@ def test_a_proxy_is_used_except_for_loopback(connect, secure, monkeypatch):
 def test_no_secret_is_shown(node, nx, root):
     made, link = nx.create_key(name="shown", id="shown", rights="read-only"), nx.create_public_link(root)
     text = repr([node, nx, root, made, link, nx._transport.config])
-    for url, key in (node.url, node.key + "\n"), (node.key, None), (node.url.replace("//", f"//a:{node.key}@"), None):
+    for url, key in (node.url, node.key + "\nx"), (node.key, None), (node.url.replace("//", f"//a:{node.key}@"), None):
         with pytest.raises(errors.InvalidArgumentError) as failure:
             Nexus(url, key).whoami()
         text += "".join(traceback.format_exception(failure.value))

@@ -132,6 +132,26 @@ def test_any_source_of_bytes_can_be_written(connect, root):
     assert nx.read(root / "b", offset=2, length=3).data == b"etw"
     assert nx.read(root / "b", offset=6, length=3).data == b""
     with pytest.raises(TypeError):
-        nx.write(root / "b", io.StringIO("text"))
+        nx.write(root / "b", [1])
     with pytest.raises(errors.InvalidArgumentError, match="mode"), nx.path(root, "a").open("r+b"):
         pass
+
+
+def test_text_files_and_lines_are_stored_as_utf8(connect, root):
+    begun = io.TextIOWrapper(io.BytesIO("header\né\n".encode("utf-16")), "utf-16")
+    next(begun)
+    for source in (io.StringIO("é\n"), ["é", "\n"], begun):
+        connect().write(root / "f", source)
+        assert (root / "f").read_text() == "é\n"
+
+
+def test_a_writer_seeks_unless_it_appends(connect, root):
+    path, model = connect().path(root, "f"), io.BytesIO()
+    with path.open("wb") as file:
+        for offset, whence in [(0, 0), (1, 0), (2, 2), (-5, 1), (0, 2), (0, 0)]:
+            assert (file.seek(offset, whence), file.write(b"abc")) == (model.seek(offset, whence), model.write(b"abc"))
+    assert path.read_bytes() == model.getvalue()
+    with path.open("ab") as file:
+        assert file.tell() == len(model.getvalue())
+        with pytest.raises(io.UnsupportedOperation):
+            file.seek(0)

@@ -141,3 +141,28 @@ def test_a_pickled_path_keeps_its_session(nx, root):
     with path.client:
         path.touch()
     assert next(nx.history(root)).session == "pickled"
+
+
+def test_a_block_covers_the_clients_with_the_same_node_zone_and_key(connect, node, nx, dead_url):
+    with nx.session("outer") as outer, nx.with_options(session="own").session("block"):
+        assert connect().session_name == nx.session_name == "block"
+        assert (outer.session_name, connect(session="own").session_name) == ("outer", "own")
+        for other in (connect(dead_url), connect(key="sk-other"), connect(zone="other")):
+            assert other.session_name is None
+
+
+def test_a_report_of_a_failure_is_false(nx, root):
+    nx.write(root / "a/f", "base", parents=True)
+    nx.fork(root / "a", root / "b")
+    assert not nx.edit(root / "a/f", [{"old": "zzz", "new": "ours"}])
+    assert nx.edit(root / "a/f", [{"old": "base", "new": "ours"}])
+    nx.write(root / "b/f", "theirs")
+    assert not nx.merge(root / "b")
+    assert nx.merge(root / "b", strategy="theirs")
+    nx.create_user("outsider")
+    assert not nx.why(root, "user:outsider", role="owner")
+    assert "groups" not in inspect.signature(nx.why).parameters
+
+
+def test_white_space_around_a_url_or_key_is_ignored(connect, node, nx):
+    assert connect(f"{node.url}\n", f"{node.key}\r\n").whoami().key_id == nx.whoami().key_id

@@ -90,3 +90,15 @@ def test_a_path_is_a_value_and_never_a_local_path(nx):
     assert path.parent < path != path.at(1)
     with pytest.raises(TypeError):
         os.fspath(path)
+
+
+def test_resolve_follows_links(root):
+    (root / "a/b").mkdir(parents=True)
+    for name, target in [("a/up", "../absolute"), ("absolute", root / "a/b"), ("loop", "loop")]:
+        (root / name).symlink_to(target)
+    assert (root / "a/up").resolve(strict=True) == root / "a/b"
+    assert (root / "a/up/../missing").resolve() == root / "a/missing"
+    with pytest.raises(FileNotFoundError):
+        (root / "missing").resolve(strict=True)
+    with pytest.raises(OSError, match="too many"):
+        (root / "loop").resolve()

@@ -6,6 +6,7 @@ import pytest
 from relaying import Relay
 
 from nexus_filesystem import LocalNode, errors
+from nexus_filesystem._generated.operations import Operations
 from nexus_filesystem._request import Attempts
 
 LOST = 0
@@ -111,3 +112,13 @@ def test_a_restart_loses_no_event_and_shows_no_partial_upload(connect, tmp_path)
             assert [next(events).path, next(events).path] == ["/b.txt", "/c.txt"]
             assert next(other.watch(after=within_commit, timeout=120)).path == "/b.txt"
             assert list(nx.watch("/*.txt", after=watch.position, timeout=0.05)) == []
+
+
+def test_a_watch_leaves_a_silent_node(connect, relay, node, nx, root, monkeypatch):
+    assert [vars(Operations)["events"].request(wait=wait).wait for wait in ("250ms", "5s", "1m")] == [0.25, 5, 60]
+    for package in ("_async", "_generated"):
+        monkeypatch.setattr(f"nexus_filesystem.{package}.client._WATCH_TIMEOUT_SECONDS", 0.3)
+        monkeypatch.setattr(f"nexus_filesystem.{package}.watching._POLL_SECONDS", 0.1)
+    relay.faults = [b""]
+    watch = connect([relay.url, node.url], timeout=3600).watch(root, after=nx.write(root / "f", "x").revision - 1)
+    assert (next(iter(watch)).path, relay.faults) == (f"{root}/f", [])

@@ -9,7 +9,6 @@ import os
 import uuid
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
-from contextvars import ContextVar
 from types import EllipsisType
 from typing import Any, ParamSpec, Protocol, Self, TypeVar, cast
 from urllib.parse import quote
@@ -17,7 +16,7 @@ from urllib.parse import quote
 from .. import _async_io, _config, errors
 from .._codec import Point, decoder, to_text
 from .._generated.operations import Operations
-from .._operation import AsyncCaller
+from .._operation import AsyncCaller, sessions
 from .._pure_path import PathArg
 from .._request import Durability, Request, file_route
 from ..models import Changed, Content, DirEntry, Record, Written
@@ -35,7 +34,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 Page = TypeVar("Page", bound=_Paged)
 
-_sessions: ContextVar[Mapping[object, str]] = ContextVar("nexus_sessions")
+# How long a poll may be overdue before a watch tries another member of the cluster.
+_WATCH_TIMEOUT_SECONDS = 10
 
 
 class AsyncNexus(Operations, AsyncCaller):
@@ -70,8 +70,8 @@ class AsyncNexus(Operations, AsyncCaller):
         variables: Mapping[str, str] = os.environ if use_environment else {}
         self._transport = AsyncTransport(_config.resolve(url, key, zone, fingerprint, ca_file, use_environment))
         self._session = session or variables.get("NEXUS_SESSION") or None
-        # A `session` block applies to all clients that share this object.
-        self._scope = object()
+        # A `session` block applies to all clients that have the same scope.
+        self._scope = object() if session else self._transport.config.identity()
         self._fences = variables.get("NEXUS_FENCE", "").splitlines()
         self._timeout, self._retry_for = timeout, retry_for
 
@@ -82,7 +82,7 @@ class AsyncNexus(Operations, AsyncCaller):
     @property
     def session_name(self) -> str | None:
         """The session of the calls that the current thread or task makes."""
-        return _sessions.get({}).get(self._scope, self._session)
+        return sessions.get({}).get(self._scope, self._session)
 
     def with_options(
         self,
@@ -110,8 +110,9 @@ class AsyncNexus(Operations, AsyncCaller):
 
     @asynccontextmanager
     async def session(self, name: str | None = None, *, undo_on_error: bool = False) -> AsyncGenerator[Self]:
-        """Records this client's changes in the block under one name, which is random by default.
+        """Records the changes in the block under one name, which is random by default.
 
+        The block also covers other clients with the same URLs, zone and key, unless they were given a `session`.
         The name applies to the current thread or task, and to the tasks that it starts. Other threads
         can use the client that the block yields.
 
@@ -122,16 +123,16 @@ class AsyncNexus(Operations, AsyncCaller):
         if undo_on_error and await self._has_changes(name):
             message = "the session already has changes, which an error would undo too; choose another name"
             raise errors.AlreadyExistsError(message, {"session": name})
-        token = _sessions.set({**_sessions.get({}), self._scope: name})
+        token = sessions.set({**sessions.get({}), self._scope: name, self._transport.config.identity(): name})
         try:
-            yield copy.copy(self)
+            yield self.with_options(session=name)
         except BaseException as error:
             if undo_on_error and not isinstance(error, GeneratorExit):
                 with _async_io.uncancelled():
                     error.add_note(f"The Nexus session {name!r} {await self._undo_session(name)}.")
             raise
         finally:
-            _sessions.reset(token)
+            sessions.reset(token)
 
     async def read(
         self,
@@ -182,7 +183,7 @@ class AsyncNexus(Operations, AsyncCaller):
         """Creates or replaces a file in one commit.
 
         Args:
-            data: Text, bytes, or a binary file or iterable of bytes, which is streamed.
+            data: Text, bytes, or a file or iterable of either, which is streamed. Text is stored as UTF-8.
             if_match: Raise `ConflictError` unless the file still has this etag.
             exclusive: Raise `FileExistsError` if the file exists.
             based_on: The etag that was read. Lines that others have changed since are merged in.
@@ -283,7 +284,10 @@ class AsyncNexus(Operations, AsyncCaller):
             timeout: End the iteration after this many seconds without an event.
         """
         glob, kind = None if pattern is None else to_text(pattern), to_text(kinds) or None
-        poll = functools.partial(self.events, pattern=glob, kind=kind, actor=actor, session=session, durable=True)
+        client = self
+        if len(self.urls) > 1:
+            client = self.with_options(timeout=min(self._timeout or _WATCH_TIMEOUT_SECONDS, _WATCH_TIMEOUT_SECONDS))
+        poll = functools.partial(client.events, pattern=glob, kind=kind, actor=actor, session=session, durable=True)
         if after is None:
             page = await poll(limit=1)
             after = page.events[0].revision - 1 if page.events else page.next
@@ -304,7 +308,8 @@ class AsyncNexus(Operations, AsyncCaller):
 
     def __getstate__(self) -> dict[str, Any]:
         """Makes a copy or pickle keep the current session outside its block."""
-        return vars(self) | {"_session": self.session_name}
+        name = sessions.get({}).get(self._scope)
+        return vars(self) | ({} if name is None else {"_session": name, "_scope": object()})
 
     async def _has_changes(self, session: str) -> bool:
         try:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import functools
 import io
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from datetime import UTC, datetime
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Self
 
 from .._async_files import AsyncOpenable
+from .._codec import to_text
 from .._pure_path import PathArg, PureNexusPath
 from ..errors import (
     AlreadyExistsError,
@@ -19,12 +20,16 @@ from ..errors import (
     LimitExceededError,
     NotDirectoryError,
     NotFoundError,
+    PermissionDeniedError,
+    UnsupportedError,
 )
 from ..models import Stat
 from .transfers import AsyncDownload, AsyncUpload
 
 if TYPE_CHECKING:
     from .client import AsyncNexus
+
+_LINKS_MAX = 40
 
 
 class AsyncNexusPath(PureNexusPath, AsyncOpenable):
@@ -151,6 +156,34 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
             raise InvalidArgumentError("this is not a symbolic link", {"path": str(self)})
         return PurePosixPath(stat.target)
 
+    async def resolve(self, strict: bool = False) -> Self:
+        """Returns the path without symbolic links and `..`. With `strict`, the result must exist."""
+        path, names, links = self / "/", list(self.parts), 0
+        mounts = set()
+        while names:
+            name, target = names.pop(0), None
+            path = path.parent if name == ".." else path / name
+            # A confined key cannot see the directories above its own.
+            with suppress(NotFoundError, NotDirectoryError, PermissionDeniedError):
+                stat = await path.lstat()
+                target = stat.target
+                if stat.mount:
+                    mounts.add(path)
+            if target is not None:
+                if target.startswith("/") and mounts.intersection(path.parents):
+                    message = "the link names an absolute path in a mounted zone; use the link without resolving it"
+                    raise UnsupportedError(message, {"path": str(path)})
+                path, names, links = path.parent, [*PurePosixPath(target).parts, *names], links + 1
+            if links > _LINKS_MAX:
+                raise LimitExceededError("too many symbolic links; check for a loop", {"path": str(self)})
+        if strict:
+            await path.stat()
+        return path
+
+    def as_uri(self) -> str:
+        """Returns the URL for fsspec, which names no node and is not percent-encoded."""
+        return f"nexus:/{self}" if self._at is None else f"nexus://.nexus/at/{to_text(self._at)}{self}"
+
     def _other(self, target: PathArg) -> Self:
         if isinstance(target, PureNexusPath) and target._node != self._node:
             raise InvalidArgumentError("the target is on another node or zone; read the file and write it there")
@@ -177,10 +210,16 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
         await download.start()
         return download
 
-    def _upload(self, mode: str, if_match: str | None, parents: bool) -> AsyncUpload:
+    async def _upload(self, mode: str, if_match: str | None, parents: bool) -> AsyncUpload:
         # The copy of the client keeps the current session, wherever the file is closed.
         client, path = self.client.with_options(session=self.client.session_name), self._current()
         send = client.append if mode == "a" else client.write
+        end = None
+        if mode == "a":
+            end = 0
+            with suppress(NotFoundError):
+                stat = await self.stat()
+                end = stat.size
         return AsyncUpload(
-            path, functools.partial(send, path, if_match=if_match, exclusive=mode == "x", parents=parents)
+            path, functools.partial(send, path, if_match=if_match, exclusive=mode == "x", parents=parents), end
         )

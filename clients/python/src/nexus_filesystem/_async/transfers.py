@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import tempfile
 from collections.abc import Awaitable, Callable
@@ -62,10 +63,7 @@ class AsyncDownload:
         return self._buffer
 
     async def seek(self, offset: int, whence: int) -> int:
-        base = {os.SEEK_SET: 0, os.SEEK_CUR: self.position, os.SEEK_END: self.size}.get(whence)
-        if base is None or base + offset < 0:
-            raise InvalidArgumentError("invalid position for a seek", {"path": self.path})
-        distance = base + offset - self.position
+        distance = _seek_target(self.path, self.position, self.size, offset, whence) - self.position
         self.position += distance
         if 0 <= distance <= len(self._buffer):
             self._buffer = self._buffer[distance:]
@@ -120,9 +118,12 @@ class AsyncUpload:
     program paused for a minute.
     """
 
-    def __init__(self, path: str, send: Callable[[bytes | _async_io.Source], Awaitable[Written]]) -> None:
+    def __init__(
+        self, path: str, send: Callable[[bytes | _async_io.Source], Awaitable[Written]], append_at: int | None
+    ) -> None:
         self.path, self._send = path, send
-        self.position = 0
+        self._appends = append_at is not None
+        self.position = self._size = append_at or 0
         self._buffer = bytearray()
         self._file: IO[bytes] | None = None
         self._aborted = False
@@ -140,7 +141,19 @@ class AsyncUpload:
             self.abort()
             raise
         self.position += len(data)
+        if data:
+            self._size = max(self._size, self.position)
         return len(data)
+
+    async def seek(self, offset: int, whence: int) -> int:
+        self._check()
+        target = _seek_target(self.path, self.position, self._size, offset, whence)
+        if target != self.position and self._appends:
+            raise io.UnsupportedOperation("a file that is open for appending cannot seek away from its end")
+        if target != self.position:
+            file = await self._spill()
+            self.position = file.seek(target)
+        return target
 
     async def commit(self) -> Written:
         self._check()
@@ -159,15 +172,27 @@ class AsyncUpload:
         if self._file:
             self._file.close()
 
-    async def _spill(self) -> None:
+    async def _spill(self) -> IO[bytes]:
         self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
         data, self._buffer = self._buffer, bytearray()
-        await _async_io.run_blocking(self._file.write, data)
-        # A forked process would write buffered bytes a second time.
-        self._file.flush()
+        try:
+            await _async_io.run_blocking(self._file.write, data)
+            # A forked process would write buffered bytes a second time.
+            self._file.flush()
+        except BaseException:
+            self.abort()
+            raise
+        return self._file
 
     def _check(self) -> None:
         if self._process != os.getpid():
             raise InvalidArgumentError("the file was opened by another process; open it again", {"path": self.path})
         if self._aborted:
             raise NexusError("the file is closed, or an earlier write to it failed; open it again", {"path": self.path})
+
+
+def _seek_target(path: str, position: int, size: int, offset: int, whence: int) -> int:
+    base = {os.SEEK_SET: 0, os.SEEK_CUR: position, os.SEEK_END: size}.get(whence)
+    if base is None or base + offset < 0:
+        raise InvalidArgumentError("invalid position for a seek", {"path": path})
+    return base + offset

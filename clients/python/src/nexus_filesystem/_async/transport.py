@@ -3,6 +3,7 @@
 import io
 import uuid
 from collections.abc import AsyncGenerator
+from contextlib import suppress
 from typing import Any
 
 import httpcore2
@@ -27,7 +28,11 @@ class AsyncBody:
             source = [bytes(source)]
             self.length = len(source[0])
         self._source = source
-        self._start = source.tell() if isinstance(source, io.IOBase) and source.seekable() else None
+        self._start = None
+        if isinstance(source, io.IOBase) and source.seekable():
+            # A text file cannot tell its position after `next`.
+            with suppress(OSError):
+                self._start = source.tell()
         self.can_repeat = True
 
     async def __aiter__(self) -> AsyncGenerator[bytes]:
@@ -36,7 +41,7 @@ class AsyncBody:
         else:
             self.can_repeat = isinstance(self._source, list | tuple)
         async for piece in _async_io.pieces(self._source):
-            view = memoryview(piece).cast("B")
+            view = memoryview(piece.encode() if isinstance(piece, str) else piece).cast("B")
             for start in range(0, len(view), PIECE_BYTES):
                 yield bytes(view[start : start + PIECE_BYTES])
             view.release()

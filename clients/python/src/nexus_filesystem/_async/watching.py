@@ -11,7 +11,7 @@ from .._request import log
 from ..errors import UnavailableError
 from ..models import Event, EventPage
 
-_POLL_SECONDS = 25
+_POLL_SECONDS = 5
 
 
 class AsyncWatch:

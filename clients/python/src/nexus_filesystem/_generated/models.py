@@ -213,6 +213,9 @@ class EditMatch(Model):
     similarity: float
     strategy: str
 
+    def __bool__(self) -> bool:
+        return self.applied
+
 class Edited(Model):
     """The result of editing a file, or of a preview."""
     applied: bool
@@ -222,6 +225,9 @@ class Edited(Model):
     replication: Literal["local", "quorum", "all"] | None = None
     revision: int | None = None
     stat: Stat
+
+    def __bool__(self) -> bool:
+        return self.applied
 
 class EndedLease(Model):
     """A lease that was taken from its holder."""
@@ -625,6 +631,9 @@ class MergeReport(Model):
     into: str
     merged: int
     revision: int | None = None
+
+    def __bool__(self) -> bool:
+        return self.applied
 
 class MergedText(Model):
     """The result of merging two versions of a text."""
@@ -1258,6 +1267,9 @@ class Verdict(Model):
     """The result of a permission check, with its reasons."""
     allowed: bool
     reasons: list[str]
+
+    def __bool__(self) -> bool:
+        return self.allowed
 
 class VerifyProgress(Model):
     """A progress report from a verification, which may describe a problem that was just found."""

@@ -773,7 +773,7 @@ class Operations:
         granted on its parent directories do not apply inside it. The caller remains an owner."""
 
     @operation("GET", "shares/why")
-    def why(self, path: PathArg, subject: str, *, groups: Sequence[str] | None = None,
+    def why(self, path: PathArg, subject: str, *,
             role: Literal["viewer", "editor", "owner", "denied"] | None = None) -> m.Verdict:
         """Explain why a subject does or does not have a role on a file or directory. Anyone may check their own access.
         Owners may also check the access of others."""

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import tempfile
 from collections.abc import Callable
@@ -63,10 +64,7 @@ class Download:
         return self._buffer
 
     def seek(self, offset: int, whence: int) -> int:
-        base = {os.SEEK_SET: 0, os.SEEK_CUR: self.position, os.SEEK_END: self.size}.get(whence)
-        if base is None or base + offset < 0:
-            raise InvalidArgumentError("invalid position for a seek", {"path": self.path})
-        distance = base + offset - self.position
+        distance = _seek_target(self.path, self.position, self.size, offset, whence) - self.position
         self.position += distance
         if 0 <= distance <= len(self._buffer):
             self._buffer = self._buffer[distance:]
@@ -121,9 +119,12 @@ class Upload:
     program paused for a minute.
     """
 
-    def __init__(self, path: str, send: Callable[[bytes | _sync_io.Source], Written]) -> None:
+    def __init__(
+        self, path: str, send: Callable[[bytes | _sync_io.Source], Written], append_at: int | None
+    ) -> None:
         self.path, self._send = path, send
-        self.position = 0
+        self._appends = append_at is not None
+        self.position = self._size = append_at or 0
         self._buffer = bytearray()
         self._file: IO[bytes] | None = None
         self._aborted = False
@@ -141,7 +142,19 @@ class Upload:
             self.abort()
             raise
         self.position += len(data)
+        if data:
+            self._size = max(self._size, self.position)
         return len(data)
+
+    def seek(self, offset: int, whence: int) -> int:
+        self._check()
+        target = _seek_target(self.path, self.position, self._size, offset, whence)
+        if target != self.position and self._appends:
+            raise io.UnsupportedOperation("a file that is open for appending cannot seek away from its end")
+        if target != self.position:
+            file = self._spill()
+            self.position = file.seek(target)
+        return target
 
     def commit(self) -> Written:
         self._check()
@@ -160,15 +173,27 @@ class Upload:
         if self._file:
             self._file.close()
 
-    def _spill(self) -> None:
+    def _spill(self) -> IO[bytes]:
         self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
         data, self._buffer = self._buffer, bytearray()
-        _sync_io.run_blocking(self._file.write, data)
-        # A forked process would write buffered bytes a second time.
-        self._file.flush()
+        try:
+            _sync_io.run_blocking(self._file.write, data)
+            # A forked process would write buffered bytes a second time.
+            self._file.flush()
+        except BaseException:
+            self.abort()
+            raise
+        return self._file
 
     def _check(self) -> None:
         if self._process != os.getpid():
             raise InvalidArgumentError("the file was opened by another process; open it again", {"path": self.path})
         if self._aborted:
             raise NexusError("the file is closed, or an earlier write to it failed; open it again", {"path": self.path})
+
+
+def _seek_target(path: str, position: int, size: int, offset: int, whence: int) -> int:
+    base = {os.SEEK_SET: 0, os.SEEK_CUR: position, os.SEEK_END: size}.get(whence)
+    if base is None or base + offset < 0:
+        raise InvalidArgumentError("invalid position for a seek", {"path": path})
+    return base + offset

@@ -4,6 +4,7 @@
 import io
 import uuid
 from collections.abc import Generator
+from contextlib import suppress
 from typing import Any
 
 import httpcore2
@@ -28,7 +29,11 @@ class Body:
             source = [bytes(source)]
             self.length = len(source[0])
         self._source = source
-        self._start = source.tell() if isinstance(source, io.IOBase) and source.seekable() else None
+        self._start = None
+        if isinstance(source, io.IOBase) and source.seekable():
+            # A text file cannot tell its position after `next`.
+            with suppress(OSError):
+                self._start = source.tell()
         self.can_repeat = True
 
     def __iter__(self) -> Generator[bytes]:
@@ -37,7 +42,7 @@ class Body:
         else:
             self.can_repeat = isinstance(self._source, list | tuple)
         for piece in _sync_io.pieces(self._source):
-            view = memoryview(piece).cast("B")
+            view = memoryview(piece.encode() if isinstance(piece, str) else piece).cast("B")
             for start in range(0, len(view), PIECE_BYTES):
                 yield bytes(view[start : start + PIECE_BYTES])
             view.release()

@@ -5,7 +5,7 @@ import threading
 from collections import OrderedDict
 from collections.abc import Callable, Generator, Hashable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, Generic, Self, TypeVar
+from typing import Generic, TypeVar
 
 from .. import AsyncNexus, Nexus, Point
 from .._generated.transport import Transport
@@ -101,15 +101,3 @@ class _Blocking(Nexus):
     def __init__(self, source: AsyncNexus) -> None:
         vars(self).update(vars(source))
         self._transport = Transport(source._transport.config)
-        self._source: AsyncNexus | None = source
-        self._session = None
-
-    @property
-    def session_name(self) -> str | None:
-        return super().session_name or (self._source.session_name if self._source else None)
-
-    def with_options(self, **options: Any) -> Self:
-        client = super().with_options(**options)
-        if options.get("session", ...) is not ...:
-            client._source = None
-        return client

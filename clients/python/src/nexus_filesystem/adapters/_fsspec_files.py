@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import io
 import os
-import posixpath
 import tempfile
-import uuid
 import weakref
 from collections.abc import Sequence
-from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -17,15 +14,14 @@ from fsspec.spec import AbstractBufferedFile
 from fsspec.transaction import Transaction
 
 from .. import Nexus, Point
-from .._request import log
-from ..errors import ConflictError, InvalidArgumentError, NexusError, NotFoundError
-from ..models import RenameStepParam, WriteStepParam
+from ..errors import ConflictError, InvalidArgumentError, LimitExceededError, NotFoundError
+from ..models import WriteStepParam
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
 
-# The content that a transaction sends inside its batch. Further files are uploaded first.
-_INLINE_BYTES = 8 << 20
+# In Base64, this much content fills the largest JSON body that a node accepts.
+_BATCH_BYTES = 48 << 20
 _REPLACED = (ConflictError, NotFoundError, IsADirectoryError, NotADirectoryError, InvalidArgumentError)
 
 
@@ -78,6 +74,12 @@ class DeferredFile(io.BufferedIOBase):
     def writable(self) -> bool:
         return True
 
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        return self._content.seek(offset, whence)
+
     def tell(self) -> int:
         return self._content.tell()
 
@@ -120,34 +122,19 @@ class AtomicTransaction(Transaction):
 
 
 def _commit(client: Nexus, files: Sequence[DeferredFile]) -> None:
-    steps: list[WriteStepParam | RenameStepParam] = []
-    room = _INLINE_BYTES
-    with ExitStack() as on_failure:
-        for file in files:
-            if not file.closed:
-                raise InvalidArgumentError("close the file before the transaction ends", {"path": file.path})
-            if not file.removal.alive:
-                continue
-            size = os.path.getsize(file.local_path)
-            if size <= room:
-                room -= size
-                step: WriteStepParam = {"op": "write", "path": file.path, "content": Path(file.local_path).read_bytes()}
-                steps.append({**step, "parents": True, "if_none_match": "*" if file.exclusive else None})
-                continue
-            staged = posixpath.join(posixpath.dirname(file.path), f".nexus-transaction-{uuid.uuid4().hex}")
-            on_failure.callback(_remove_staged, client, staged)
-            with open(file.local_path, "rb") as content:
-                client.write(staged, content, parents=True)
-            rename: RenameStepParam = {"op": "rename", "from": staged, "to": file.path}
-            steps.append({**rename, "replace": "refuse" if file.exclusive else "allow"})
-        if steps:
-            client.batch(steps)
-        on_failure.pop_all()
-
-
-def _remove_staged(client: Nexus, path: str) -> None:
-    try:
-        with suppress(NotFoundError):
-            client.remove(path)
-    except NexusError as error:
-        log.warning("a failed transaction left the file %s behind: %s", path, error)
+    """Sends one batch. A staging file would not have the roles of its destination, and would stay in history."""
+    for file in files:
+        if not file.closed:
+            raise InvalidArgumentError("close the file before the transaction ends", {"path": file.path})
+    files = [file for file in files if file.removal.alive]
+    if sum(os.path.getsize(file.local_path) for file in files) >= _BATCH_BYTES:
+        raise LimitExceededError(
+            f"nothing was written, because a transaction must hold less than {_BATCH_BYTES >> 20} MiB; "
+            "write large files outside it, where each file is still replaced atomically"
+        )
+    steps: list[WriteStepParam] = []
+    for file in files:
+        step: WriteStepParam = {"op": "write", "path": file.path, "content": Path(file.local_path).read_bytes()}
+        steps.append({**step, "parents": True, "if_none_match": "*" if file.exclusive else None})
+    if steps:
+        client.batch(steps)

@@ -8,17 +8,21 @@ import os
 import posixpath
 import re
 import shutil
-from collections.abc import Iterator
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime
-from glob import has_magic
+from glob import escape, has_magic
 from pathlib import PurePosixPath
 from typing import Any, BinaryIO, cast
 from weakref import WeakValueDictionary
 
 from fsspec.callbacks import DEFAULT_CALLBACK
+from fsspec.implementations.local import LocalFileSystem
 from fsspec.spec import AbstractFileSystem, _Cached
+from fsspec.utils import check_contained
 
-from .. import AsyncNexus, Nexus, Point, errors
+from .. import AsyncNexus, Nexus, NexusPath, Point, errors
 from .._codec import to_text
 from ..models import RenameStepParam, Stat
 from ._common import blocking, entries, rebased, unless_missing
@@ -51,7 +55,8 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
     Args:
         client: The client to use, instead of `options`.
         at: A revision, time or snapshot to show, read-only.
-        options: The arguments of `Nexus`, such as `url`, `key` and `session`.
+        endpoint_url: The `url` of `Nexus`. fsspec itself uses the name `url` for the file.
+        options: The other arguments of `Nexus`, such as `key` and `session`.
     """
 
     protocol = "nexus"
@@ -63,13 +68,23 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         *,
         client: Nexus | AsyncNexus | None = None,
         at: Point | None = None,
+        endpoint_url: str | Sequence[str] | None = None,
         _identity: object = None,
         **options: Any,
     ) -> None:
         super().__init__()
-        if client and options:
-            raise errors.InvalidArgumentError(f"`client` cannot be combined with {', '.join(options)}")
-        self.client = blocking(client) if client else Nexus(**options)
+        if options.pop("anon", False):
+            # pandas tries this while it handles a refusal, which is the error that the user needs.
+            if isinstance(refusal := sys.exception(), PermissionError):
+                raise refusal
+            raise errors.UnsupportedError("`anon` is not supported; pass an API key as `key`")
+        if "url" in options:
+            raise errors.InvalidArgumentError("fsspec reserves the option `url`; pass the node's URL as `endpoint_url`")
+        if client and (options or endpoint_url is not None):
+            raise errors.InvalidArgumentError(
+                f"`client` cannot be combined with {', '.join(options) or 'endpoint_url'}"
+            )
+        self.client = blocking(client) if client else Nexus(endpoint_url, **options)
         self.at = at
 
     @classmethod
@@ -111,6 +126,55 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         except NotADirectoryError:
             found = [self.info(path)]
         return found if detail else [info["name"] for info in found]
+
+    def expand_path(
+        self, path: Any, recursive: bool = False, maxdepth: int | None = None, assume_literal: bool = False, **_: Any
+    ) -> list[str]:
+        """Expands patterns, but takes an existing name such as `f[1]` literally."""
+        found = set()
+        for name in [path] if isinstance(path, str | os.PathLike | NexusPath) else path:
+            pattern = None if assume_literal else self._pattern(name)
+            with suppress(FileNotFoundError):
+                found.update(super().expand_path([pattern or name], recursive, maxdepth, assume_literal=not pattern))
+        if not found:
+            raise FileNotFoundError(path)
+        return sorted(found)
+
+    def copy(
+        self,
+        path1: Any,
+        path2: Any,
+        recursive: bool = False,
+        maxdepth: int | None = None,
+        on_error: str | None = None,
+        **options: Any,
+    ) -> None:
+        path1, path2 = _paired(self, path1, self, path2, recursive, maxdepth)
+        super().copy(path1, path2, recursive, maxdepth, on_error, **options)
+
+    def get(
+        self,
+        rpath: Any,
+        lpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        rpath, lpath = _paired(self, rpath, LocalFileSystem(), lpath, recursive, maxdepth)
+        super().get(rpath, lpath, recursive, callback, maxdepth, **options)
+
+    def put(
+        self,
+        lpath: Any,
+        rpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        lpath, rpath = _paired(LocalFileSystem(), lpath, self, rpath, recursive, maxdepth)
+        super().put(lpath, rpath, recursive, callback, maxdepth, **options)
 
     def created(self, path: str) -> datetime:
         return self._stat(path).created
@@ -182,7 +246,7 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             raise errors.UnsupportedError("mv does not support `maxdepth`; use copy and rm")
         if isinstance(path2, list):
             moves = list(zip(path1, path2, strict=True))
-        elif isinstance(path1, list) or has_magic(_name(path1)):
+        elif isinstance(path1, list) or self._pattern(path1):
             sources = [path for path in self.expand_path(path1) if recursive or not self.isdir(path)]
             tops = _topmost(sources)
             moves = [_into([top], path2)[0] for top in tops] if isinstance(path1, list) else _into(tops, path2)
@@ -273,6 +337,17 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         # At the file's own revision, its directory may have had another name.
         return Opened(path, _info(name, stat), [at, stat.revision, revision])
 
+    def _pattern(self, name: object) -> str | None:
+        """Returns the name as a pattern in which the part that exists is escaped, or None if it is no pattern."""
+        literal = name = _name(name)
+        while has_magic(literal):
+            path, at = self._locate(literal)
+            if self.client.path(path).at(at).exists(follow_symlinks=False):
+                break
+            literal = posixpath.dirname(literal)
+        rest = name[len(literal) :]
+        return escape(literal) + rest if has_magic(rest) else None
+
     def _locate(self, name: str) -> tuple[str, Point | None]:
         name = _name(name)
         past = _IN_THE_PAST.match(name)
@@ -335,6 +410,28 @@ def _write_mode(mode: str) -> str:
     if mode not in _WRITE_MODES:
         raise errors.InvalidArgumentError(f"the mode {mode!r} is not supported; use overwrite, create or append")
     return _WRITE_MODES[mode]
+
+
+def _paired(
+    source_fs: Any, source: Any, target_fs: Any, target: Any, recursive: bool, maxdepth: int | None
+) -> tuple[Any, Any]:
+    """Lists the sources and targets for an existing name that fsspec would copy as it copies a pattern."""
+    if (
+        isinstance(source, list)
+        or isinstance(target, list)
+        or not (has_magic(str(source)) and source_fs.exists(source))
+    ):
+        return source, target
+    sources = source_fs.expand_path([source], recursive, maxdepth, assume_literal=True)
+    if not recursive or maxdepth is not None:
+        sources = [path for path in sources if not source_fs.isdir(path)]
+    top, destination = source_fs._strip_protocol(source), target_fs._strip_protocol(target)
+    if (str(target).endswith("/") or target_fs.isdir(target)) and not str(source).endswith("/"):
+        top = posixpath.dirname(top)
+    targets = [rebased(path, top, destination).rstrip("/") or "/" for path in sources]
+    if isinstance(target_fs, LocalFileSystem):
+        check_contained(destination, targets)
+    return sources, targets
 
 
 def _topmost(paths: list[str]) -> list[str]:
