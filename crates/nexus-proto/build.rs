@@ -18,7 +18,8 @@ const FILES: &[&str] = &[
     "nexus/v1/feed.proto",
     "nexus/v1/snapshots.proto",
     "nexus/v1/retention.proto",
-    "nexus/v1/uploads.proto", "nexus/v1/buckets.proto",
+    "nexus/v1/uploads.proto",
+    "nexus/v1/buckets.proto",
     "nexus/v1/stores.proto",
     "nexus/v1/records.proto",
     "nexus/v1/jobs.proto",
@@ -48,7 +49,12 @@ const FILES: &[&str] = &[
 ];
 
 /// The generated clients that `nexus-client` uses. Everything else goes through the operation table.
-const CLIENTS_IN_USE: [&str; 4] = ["archive_client", "buckets_client", "files_client", "inodes_client"];
+const CLIENTS_IN_USE: [&str; 4] = [
+    "archive_client",
+    "buckets_client",
+    "files_client",
+    "inodes_client",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={ROOT}/nexus/v1");
