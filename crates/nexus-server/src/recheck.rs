@@ -49,11 +49,11 @@ impl Recheck {
     }
 
     /// Like [`of`](Self::of), for a read with an S3 credential.
-    pub(crate) fn of_s3(shared: &Shared, access_key: &str, who: Principal) -> Option<Self> {
+    pub(crate) fn of_s3(shared: &Shared, access_key: &str, who: &Arc<Principal>) -> Option<Self> {
         Some(Self {
             member: Arc::clone(shared.services.member.as_ref()?),
             secret: access_key.to_owned(),
-            who: Arc::new(who),
+            who: Arc::clone(who),
             due: Instant::now() + CHECK_EVERY,
         })
     }

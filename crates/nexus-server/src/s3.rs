@@ -15,7 +15,7 @@ use nexus_dispatch::s3_gateway::S3Call;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher, ZoneClient};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_resources::memory::Reservation;
-use nexus_service_api::Context;
+use nexus_service_api::{Context, Principal};
 use nexus_types::objects::DeletedObjects;
 use parking_lot::Mutex;
 
@@ -50,15 +50,25 @@ async fn serve(shared: &Shared, request: Request) -> Response {
         ));
     };
     let named = s3_request::access_key(&request)
-        .and_then(|key| Some((key, shared.s3_holder(key).ok()?.principal)));
-    let tenant = named.as_ref().map(|(_, who)| shared.app.zone.tenant(who));
+        .and_then(|key| Some((key.to_owned(), shared.s3_holder(key).ok()?)))
+        .map(|(access_key, holder)| Credential {
+            access_key,
+            secret: holder.secret,
+            session: holder.session.into(),
+            principal: Arc::new(holder.principal),
+        });
+    let tenant = named
+        .as_ref()
+        .map(|it| shared.app.zone.tenant(&it.principal));
     let recheck = named
+        .as_ref()
         .filter(|_| request.method() == Method::GET)
-        .and_then(|(key, who)| Recheck::of_s3(shared, key, who));
+        .and_then(|it| Recheck::of_s3(shared, &it.access_key, &it.principal));
     let (head, body) = request.into_parts();
     let call = Arc::new(Call {
         shared: shared.clone(),
         head: head.clone(),
+        named,
         reserved: Mutex::default(),
     });
     let request =
@@ -101,10 +111,26 @@ fn error_kind(status: StatusCode) -> Option<&'static str> {
     Some(kind.as_str())
 }
 
+struct Credential {
+    access_key: String,
+    secret: String,
+    session: Arc<str>,
+    principal: Arc<Principal>,
+}
+
 struct Call {
     shared: Shared,
     head: Parts,
+    /// The valid credential that the head names, so that its secret is derived only once. A form names
+    /// its credential in the body.
+    named: Option<Credential>,
     reserved: Mutex<Reservation>,
+}
+
+impl Call {
+    fn known(&self, access_key: &str) -> Option<&Credential> {
+        self.named.as_ref().filter(|it| it.access_key == access_key)
+    }
 }
 
 #[async_trait]
@@ -114,13 +140,21 @@ impl S3Call for Call {
     }
 
     fn secret(&self, access_key: &str) -> Result<String> {
-        Ok(self.shared.s3_holder(access_key)?.secret)
+        match self.known(access_key) {
+            Some(known) => Ok(known.secret.clone()),
+            None => Ok(self.shared.s3_holder(access_key)?.secret),
+        }
     }
 
     async fn admit(&self, access_key: &str) -> Result<ZoneClient> {
-        let holder = self.shared.s3_holder(access_key)?;
-        let mut context = auth::admit(&self.shared, &self.head, Arc::new(holder.principal)).await?;
-        context.session.get_or_insert_with(|| holder.session.into());
+        let (principal, session) = if let Some(known) = self.known(access_key) {
+            (Arc::clone(&known.principal), Arc::clone(&known.session))
+        } else {
+            let holder = self.shared.s3_holder(access_key)?;
+            (Arc::new(holder.principal), holder.session.into())
+        };
+        let mut context = auth::admit(&self.shared, &self.head, principal).await?;
+        context.session.get_or_insert(session);
         Ok(ZoneClient::new(
             Arc::new(Reporting(self.shared.clone())),
             context,
