@@ -35,8 +35,13 @@ impl MasterKeys {
     /// comes with the fingerprint of its master key.
     #[must_use]
     pub fn derive(&self, purpose: &'static str) -> Vec<(String, [u8; 32])> {
-        let derive = |master: &Key| (fingerprint(master), blake3::derive_key(purpose, master));
-        self.0.iter().map(derive).collect()
+        let fingerprints = self.0.iter().map(fingerprint);
+        fingerprints.zip(self.derived_keys(purpose)).collect()
+    }
+
+    fn derived_keys(&self, purpose: &'static str) -> impl Iterator<Item = Key> {
+        let derive = move |master: &Key| blake3::derive_key(purpose, master);
+        self.0.iter().map(derive)
     }
 }
 

@@ -57,7 +57,7 @@ impl StoredSecret {
 impl Vault {
     /// Derives a key for one purpose from each master key, beginning with the current one.
     pub(crate) fn derived_keys(&self, purpose: &'static str) -> impl Iterator<Item = [u8; 32]> {
-        self.masters.derive(purpose).into_iter().map(|(_, key)| key)
+        self.masters.derived_keys(purpose)
     }
 
     /// Returns whether the node has a master key.
