@@ -198,12 +198,16 @@ pub struct EntryPage {
     pub unreachable: Vec<String>,
 }
 
+/// The name of the error context entry that gives the paths of the mounted zones and attached stores
+/// that did not answer.
+pub const UNREACHABLE: &str = "unreachable";
+
 impl EntryPage {
     /// Checks the [`unreachable`](Self::unreachable) paths of one or more pages.
     ///
     /// # Errors
     ///
-    /// `Unavailable`, with the fact `unreachable`, if there are any.
+    /// `Unavailable`, with the fact [`UNREACHABLE`], if there are any.
     pub fn check_complete(unreachable: &[String]) -> nexus_kernel::Result<()> {
         if unreachable.is_empty() {
             return Ok(());
@@ -212,7 +216,7 @@ impl EntryPage {
             "the listing is incomplete, because mounted zones or attached stores did not answer; \
              see `nexus zones mounts` and `nexus stores list`",
         )
-        .with("unreachable", unreachable.join(", ")))
+        .with(UNREACHABLE, unreachable.join(", ")))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 
+use nexus_api::UNREACHABLE;
 use nexus_api::path::{below, shown};
 use nexus_fs::normalize;
 use nexus_kernel::{Error, Result};
@@ -161,7 +162,7 @@ impl Mapping {
                 if !rebase(value, &self.inner, &self.outer) {
                     value.clone_from(&self.outer);
                 }
-            } else if ["also", "unreachable"].contains(&name) {
+            } else if ["also", UNREACHABLE].contains(&name) {
                 let mut paths: Vec<String> = value.split(", ").map(str::to_owned).collect();
                 paths.retain_mut(|path| rebase(path, &self.inner, &self.outer));
                 *value = paths.join(", ");

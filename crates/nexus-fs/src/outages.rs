@@ -4,13 +4,12 @@
 use std::error::Error as _;
 use std::fmt;
 
+pub use nexus_api::UNREACHABLE;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::NOT_SEARCHED;
 
 use crate::path;
 
-/// The name of the error context entry that gives the paths of such stores and zones.
-pub const UNREACHABLE: &str = "unreachable";
 /// The maximum number of paths that an error names.
 const NAMED_MAX: usize = 10;
 

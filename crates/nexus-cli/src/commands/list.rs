@@ -2,8 +2,8 @@
 
 use clap::Args;
 use futures::TryStreamExt;
-use nexus_api::EntryPage;
 use nexus_api::path::is_within;
+use nexus_api::{EntryPage, UNREACHABLE};
 use nexus_client::{At, Client, DirEntry, FileKind, Kind, ListOptions, Result};
 
 use crate::app::App;
@@ -166,11 +166,11 @@ impl Tree {
                 match children(&client, &entry.path, &at).await {
                     Ok(inside) => levels.push(inside.into_iter().peekable()),
                     Err(error)
-                        if error.fact("unreachable").is_some()
+                        if error.fact(UNREACHABLE).is_some()
                             || client.lstat(&entry.path, at.clone()).await?.mount =>
                     {
                         if error.kind() == Kind::Unavailable {
-                            let store = error.fact("unreachable").filter(|it| !it.is_empty());
+                            let store = error.fact(UNREACHABLE).filter(|it| !it.is_empty());
                             unreachable.push(store.unwrap_or(&entry.path).to_owned());
                         }
                         app.out.flush()?;

@@ -1,5 +1,6 @@
 //! Resolves paths for a caller, so that the failure of an attached store reveals no hidden path.
 
+use nexus_api::UNREACHABLE;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::Action;
 
@@ -20,7 +21,7 @@ impl Caller {
         follow: bool,
     ) -> Result<ResolvedPath<'p>> {
         match resolve(names, path, follow).await {
-            Err(error) if error.fact("unreachable").or(error.fact("store")).is_some() => {
+            Err(error) if error.fact(UNREACHABLE).or(error.fact("store")).is_some() => {
                 self.resolve_if_hidden(path, follow, error).await
             }
             place => place,
