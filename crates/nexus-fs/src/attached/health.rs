@@ -11,6 +11,13 @@ use crate::outages::{StoreAt, UNREACHABLE};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// What a request has tried to read from a store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reading {
+    Names,
+    Content,
+}
+
 impl AttachedStore {
     pub(super) fn note_success(&self) {
         if self.outage.lock().take().is_some() {
@@ -57,7 +64,7 @@ impl AttachedStores {
     /// Returns the error for a failed read. An outage is always `Unavailable`, because callers take
     /// `NotFound` and `PermissionDenied` for facts about a file, and leave that file out.
     #[compile_once]
-    async fn read_error(&self, mount: &AttachedStore, error: Error, is_content: bool) -> Error {
+    async fn read_error(&self, mount: &AttachedStore, reading: Reading, error: Error) -> Error {
         let Some(cause) = self.note_failure(mount, &error).await else {
             return error;
         };
@@ -66,29 +73,22 @@ impl AttachedStores {
             outage = outage.with(name, value);
         }
         match self.place_of(mount).await {
-            Ok(Some((path, _))) if is_content => outage.because(StoreAt(path)),
+            Ok(Some((path, _))) if reading == Reading::Content => outage.because(StoreAt(path)),
             Ok(Some((path, _))) => outage.with(UNREACHABLE, path),
             _ => outage,
         }
     }
 
-    /// Passes on the result of reading names, and marks an error that an outage has caused.
-    pub(super) async fn checked<T>(&self, mount: &AttachedStore, read: Result<T>) -> Result<T> {
-        match read {
-            Ok(value) => Ok(value),
-            Err(error) => Err(self.read_error(mount, error, false).await),
-        }
-    }
-
-    /// Works like [`checked`](Self::checked), for the result of opening a content.
-    pub(super) async fn checked_content<T>(
+    /// Passes on the result of a read, and marks an error that an outage has caused.
+    pub(super) async fn checked<T>(
         &self,
         mount: &AttachedStore,
-        read: Result<T>,
+        reading: Reading,
+        result: Result<T>,
     ) -> Result<T> {
-        match read {
+        match result {
             Ok(value) => Ok(value),
-            Err(error) => Err(self.read_error(mount, error, true).await),
+            Err(error) => Err(self.read_error(mount, reading, error).await),
         }
     }
 

@@ -15,6 +15,7 @@ use nexus_store_api::{Changed, Condition, ExternalObject, ExternalStore};
 use nexus_tree::quota::without_storage_limit;
 use tokio::sync::OwnedRwLockReadGuard;
 
+use super::health::Reading;
 use super::intents::PendingIntents;
 use super::listing::{Dir, ListingProgress};
 use super::moves::Moves;
@@ -39,8 +40,8 @@ impl External for AttachedStores {
     async fn freshen(&self, dir: u64, name: &str) -> Result<()> {
         match self.dir(dir) {
             Some(dir) => {
-                self.checked(&dir.mount, self.freshen_name(&dir, name).await)
-                    .await
+                let result = self.freshen_name(&dir, name).await;
+                self.checked(&dir.mount, Reading::Names, result).await
             }
             None => Ok(()),
         }
@@ -49,8 +50,8 @@ impl External for AttachedStores {
     async fn reaches(&self, dir: u64, last: Option<&str>, again: bool) -> Result<bool> {
         match self.dir(dir) {
             Some(dir) => {
-                self.checked(&dir.mount, self.reaches_name(&dir, last, again).await)
-                    .await
+                let result = self.reaches_name(&dir, last, again).await;
+                self.checked(&dir.mount, Reading::Names, result).await
             }
             None => Ok(true),
         }
@@ -64,10 +65,10 @@ impl External for AttachedStores {
                 .get(&object.key, Some(range.clone()), Some(&object.etag))
                 .await
         };
-        let mut opened = self.checked_content(&mount, get().await).await;
+        let mut opened = self.checked(&mount, Reading::Content, get().await).await;
         // The store works now, so its credential may have been repaired just after the refusal.
         if matches!(&opened, Err(error) if error.kind() == Kind::PermissionDenied) {
-            opened = self.checked_content(&mount, get().await).await;
+            opened = self.checked(&mount, Reading::Content, get().await).await;
         }
         match opened {
             Ok(blob) => {
