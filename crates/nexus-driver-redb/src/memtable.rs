@@ -74,14 +74,11 @@ impl Memtable {
             ScanDirection::Forward => first_values(rows, values),
             ScanDirection::Backward => first_values(rows.rev(), values),
         };
-        let mut part = Self {
+        Self {
             rows,
-            ..Self::default()
-        };
-        for removed in self.removed.iter() {
-            part.removed.insert(&removed);
+            removed: self.removed.overlapping(range),
+            bytes: 0,
         }
-        part
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Bytes, Option<&Value>)> {

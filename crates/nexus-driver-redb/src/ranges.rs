@@ -35,6 +35,14 @@ impl Ranges {
         range.start.len() + range.end.len()
     }
 
+    /// Copies the ranges that overlap `range`, without visiting the others.
+    pub(crate) fn overlapping(&self, range: &KeyRange) -> Self {
+        let before_end = self.0.range::<Bytes, _>(..&range.end).rev();
+        let overlapping = before_end.take_while(|(_, end)| **end > range.start);
+        let copies = overlapping.map(|(start, end)| (start.clone(), end.clone()));
+        Self(copies.collect())
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = KeyRange> {
         self.0.iter().map(|(start, end)| KeyRange {
             start: start.clone(),
