@@ -243,6 +243,10 @@ fn a_check_names_the_files_of_a_damaged_backup_and_a_restore_brings_the_rest() {
         offline.contains("/large") && !new.data().exists(),
         "{offline}"
     );
+    for report in [said(&check), offline] {
+        assert!(report.contains("this backup is damaged"), "{report}");
+        assert!(!report.contains("restore it from a backup"), "{report}");
+    }
     let refusal = cli.fails([
         "zone",
         "restore",

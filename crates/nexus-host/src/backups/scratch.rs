@@ -97,7 +97,7 @@ impl Scratch {
         match report {
             Err(error) if error.kind() == Kind::Corrupt => Ok(RestoreReport {
                 zone: zone.to_owned(),
-                problems: vec![error.to_string()],
+                problems: vec![with_backup_advice(error.to_string())],
                 ..RestoreReport::default()
             }),
             report => report,
@@ -143,6 +143,19 @@ impl Temporary {
     }
 }
 
+/// Replaces the advice to restore from a backup, which is meant for damage in a live zone. The
+/// facts in parentheses after the advice are kept.
+fn with_backup_advice(problem: String) -> String {
+    let Some((damage, advice)) = problem.rsplit_once("; restore it from ") else {
+        return problem;
+    };
+    let facts = advice.find(" (").map_or("", |start| &advice[start..]);
+    format!(
+        "{damage}; this backup is damaged, so use another one, or run `nexus verify` and back up \
+         to a new destination{facts}"
+    )
+}
+
 async fn restore_and_verify(
     stores: Stores,
     name: &str,
@@ -155,7 +168,9 @@ async fn restore_and_verify(
     let mut findings = zone.session(Context::system()).verify();
     while report.problems.len() < PROBLEMS_MAX {
         match findings.try_next().await? {
-            Some(finding) => report.problems.extend(finding.problem),
+            Some(finding) => report
+                .problems
+                .extend(finding.problem.map(with_backup_advice)),
             None => break,
         }
     }
