@@ -10,7 +10,7 @@ use crate::tour::path_with_binaries;
 
 /// Runs `nexus doctor` without the checks in `skip` and returns the risks that it found. Asserts
 /// that the command fails exactly when it finds a risk.
-fn risks(cli: &Cli, skip: &str) -> Vec<Value> {
+pub(crate) fn risks(cli: &Cli, skip: &str) -> Vec<Value> {
     let output = cli.run(["doctor", "--json", "--skip", skip]);
     let found = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     let found: Vec<Value> = found.map(|risk| risk.expect("it prints JSON")).collect();

@@ -58,6 +58,19 @@ pub struct BackupStatus {
     pub every_seconds: Option<u64>,
     /// Why the last backup to the node's own bucket failed, if it did.
     pub error: Option<String>,
+    /// With `check_bucket`, why the bucket that holds the node's file contents cannot be read.
+    pub bucket_problem: Option<String>,
+    /// With `check_bucket`, the zones whose contents are in a bucket other than `object_store`.
+    pub zones_in_old_buckets: Vec<ZoneBucket>,
+}
+
+/// A zone, and the bucket that holds its file contents.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ZoneBucket {
+    /// The name of the zone.
+    pub zone: String,
+    /// The URL of the bucket, with its secrets masked.
+    pub bucket: String,
 }
 
 /// The result of pruning backups.
@@ -170,7 +183,11 @@ pub struct ImportZone {
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
-pub struct GetBackupStatus {}
+pub struct GetBackupStatus {
+    /// Also contact the node's own bucket, and list the zones that are still in an old bucket.
+    #[serde(default)]
+    pub check_bucket: bool,
+}
 
 /// Record a backup that a client made, so that the node's status and metrics show it.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]

@@ -52,6 +52,10 @@ pub trait Backups: Send + Sync + 'static {
     /// Returns the backup status, including when the last backup was made.
     async fn status(&self) -> Result<BackupStatus>;
 
+    /// Like [`status`](Self::status), but also contacts the node's own bucket, and lists the zones
+    /// that are still in an old bucket. It opens no zone.
+    async fn status_with_bucket(&self, zones: &ServedZones) -> Result<BackupStatus>;
+
     /// Records a backup so that the status reports it.
     async fn record(&self, who: &Context, backup: BackupInfo) -> Result<()>;
 

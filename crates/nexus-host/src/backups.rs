@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use nexus_api::{
     BackupInfo, BackupStatus, CheckBackup, CreateBackup, ImportZone, ListBackups, PruneBackups,
-    PrunedBackups, RestoreReport, RestoreZone, ask,
+    PrunedBackups, RestoreReport, RestoreZone, ZoneBucket, ask,
 };
 use nexus_backup::Manifest;
 use nexus_fs::At;
@@ -40,6 +40,9 @@ use status::Status;
 
 /// The name of the scratch folder within the data folder.
 const SCRATCH_FOLDER: &str = "scratch";
+
+/// How long a check waits for the node's bucket. The drivers would retry for much longer.
+const PROBE_WITHIN: Duration = Duration::from_secs(5);
 
 /// A node's backup settings.
 #[derive(Clone)]
@@ -273,6 +276,33 @@ impl Backups for NodeBackups {
     async fn status(&self) -> Result<BackupStatus> {
         let every = self.settings.own_bucket.as_ref().and(self.settings.every);
         Ok(self.status.report(every))
+    }
+
+    async fn status_with_bucket(&self, zones: &ServedZones) -> Result<BackupStatus> {
+        let storage = &self.host.environment.storage;
+        let mut status = self.status().await?;
+        let probe = tokio::time::timeout(PROBE_WITHIN, storage.drivers.probe_bucket());
+        status.bucket_problem = match probe.await {
+            Ok(probed) => probed.err().as_ref().map(Error::to_string),
+            Err(_) => Some(format!(
+                "{} did not answer within {} seconds",
+                storage.contents_store,
+                PROBE_WITHIN.as_secs()
+            )),
+        };
+        let own = storage.bucket.as_ref();
+        for zone in zones.listed().await? {
+            if let Some(Ok(bucket)) = zone.bucket.as_deref().map(str::parse::<StoreUri>)
+                && !zone.destroyed
+                && own.is_none_or(|own| !is_same_place(own, &bucket))
+            {
+                status.zones_in_old_buckets.push(ZoneBucket {
+                    zone: zone.name.clone(),
+                    bucket: bucket.to_string(),
+                });
+            }
+        }
+        Ok(status)
     }
 
     async fn record(&self, who: &Context, mut backup: BackupInfo) -> Result<()> {

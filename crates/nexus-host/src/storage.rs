@@ -48,6 +48,11 @@ pub trait Drivers: Send + Sync + 'static {
         writable: bool,
     ) -> Result<Option<Arc<dyn ObjectStore>>>;
 
+    /// Fails if the node keeps its contents in a bucket that it cannot read now. It writes nothing.
+    async fn probe_bucket(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Empties the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()>;
 

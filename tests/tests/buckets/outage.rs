@@ -7,6 +7,7 @@ use nexus_testkit::faults::{Fault, FaultyLink};
 use nexus_tests::{Home, Node, Polling, Random, WAIT_MAX};
 
 use super::{CREDENTIALS, Files, S3, lose_cache, uri};
+use crate::doctor::risks;
 
 /// A bucket behind a network link that the test can interrupt.
 struct Distant {
@@ -83,6 +84,9 @@ fn what_was_written_while_a_bucket_was_away_reaches_it() {
     let files = Files::write_to(&node);
     lost.recv_timeout(WAIT_MAX).expect("the node tries");
     files.assert_on(&node);
+    let found = risks(&node.cli(), "backup,settings");
+    let problem = found[0]["problem"].to_string();
+    assert!(problem.contains("cannot read its bucket"), "{problem}");
     node.kill();
 
     bucket.link.heal();

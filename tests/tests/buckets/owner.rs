@@ -8,6 +8,7 @@ use nexus_store_api::{Condition, ExternalStore};
 use nexus_tests::{Home, Node, Random, WAIT_MAX, sh};
 
 use super::{CREDENTIALS, Files, S3};
+use crate::doctor::risks;
 
 const ADOPT: (&str, &str) = ("NEXUS_OBJECT_ADOPT", "true");
 
@@ -227,6 +228,7 @@ fn contents_move_from_one_prefix_to_another_without_a_takeover() {
     let (prefix, home) = (Prefix::new(), Home::new());
     let node = prefix.start(&home, &[]);
     let files = Files::write_to(&node);
+    node.cli().ok(["zones", "create", "acme"]);
     assert!(node.stop().success());
     let uri = prefix.s3.uri("new");
     let new = ("NEXUS_OBJECT_STORE", &*uri);
@@ -234,5 +236,16 @@ fn contents_move_from_one_prefix_to_another_without_a_takeover() {
     let moved = |line: &str| line.contains("all contents are in").then_some(());
     node.process().wait_for_line("the end", WAIT_MAX, moved);
     assert!(node.stop().success());
-    files.assert_on(&prefix.start(&home, &[new]));
+    let node = prefix.start(&home, &[new]);
+    files.assert_on(&node);
+
+    // Only the root zone has moved. `nexus doctor` names the other one until it has moved too.
+    let (cli, skip) = (node.cli(), "personal,retention,stores,backup,settings");
+    let found = risks(&cli, skip);
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].to_string().contains("zone acme"), "{found:?}");
+    let folder = home.folder().join("backups").display().to_string();
+    cli.ok(["backup", &folder]);
+    cli.ok(["zones", "restore", "acme", "--replace", "--from", &folder]);
+    assert!(risks(&cli, skip).is_empty());
 }

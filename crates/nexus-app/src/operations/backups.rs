@@ -32,8 +32,12 @@ pub(super) fn serve(table: &mut Table) {
         call.zone()?.until_closing(backups.check(request)).await
     });
     table.serve(|call, request| async move { import(&call, ImportRequest::Backup(request)).await });
-    table.serve(|call, _: GetBackupStatus| async move {
-        let (backups, _) = call.zone()?.backups(call.context()).await?;
+    table.serve(|call, request: GetBackupStatus| async move {
+        let (backups, zones) = call.zone()?.backups(call.context()).await?;
+        if request.check_bucket {
+            let status = backups.status_with_bucket(&zones);
+            return call.zone()?.until_closing(status).await;
+        }
         backups.status().await
     });
     table.serve(|call, request: RecordBackup| async move {

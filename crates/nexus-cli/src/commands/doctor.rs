@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use clap::Args;
-use nexus_api::{BackupInfo, GetBackupStatus, ListStores, ListZones, ROOT_ZONE, Rights, ask};
+use nexus_api::{
+    BackupInfo, GetBackupStatus, ListStores, ListZones, ROOT_ZONE, Rights, ZoneBucket, ask,
+};
 use nexus_client::{Client, Error, Kind, Result, Timestamp};
 use serde::Serialize;
 
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{self, printable_lines, shell_word};
+use crate::report::note;
 use crate::style::Style;
 use crate::zones;
 
@@ -26,8 +29,9 @@ This command is for administrators. It changes nothing, and exits with status 1 
 It looks for personal memories and trajectories that others can read, for history that is never
 deleted, and for attached stores that cannot be reached.
 
-With a key of the root zone it checks every zone, and also checks the node: backups, TLS,
-the master key, and `cluster.required` on each node that NEXUS_URL lists.
+With a key of the root zone it checks every zone, and also checks the node: its bucket,
+zones that are still in an old bucket, backups, TLS, the master key, and `cluster.required` on each
+node that NEXUS_URL lists.
 
 Examples:
   nexus doctor
@@ -45,6 +49,7 @@ enum Check {
     Personal,
     Retention,
     Stores,
+    Bucket,
     Backup,
     Settings,
 }
@@ -96,6 +101,17 @@ impl Doctor {
             );
         }
         let mut risks = Vec::new();
+        if me.zone == ROOT_ZONE && wants(Check::Bucket) {
+            let request = ask!(GetBackupStatus { check_bucket: true });
+            let status = client.call(request).await?;
+            if let Some(problem) = &status.bucket_problem {
+                risks.push(bucket_outage(problem));
+                // A zone cannot open without its bucket, and that error would hide this report.
+                note("the checks within zones are skipped until the bucket can be read");
+                zones.clear();
+            }
+            risks.extend(status.zones_in_old_buckets.iter().map(old_bucket));
+        }
         for name in zones {
             let zone = Zone::enter(app, name).await?;
             if wants(Check::Personal) {
@@ -175,6 +191,26 @@ async fn stores(zone: &Zone, style: Style) -> Result<Vec<Risk>> {
         ))
     });
     Ok(risks.collect())
+}
+
+fn bucket_outage(problem: &str) -> Risk {
+    Check::Bucket.risk(
+        format!("The node cannot read its bucket: {problem}"),
+        "check the bucket's server and the node's credentials; `nexus-node config check` tests both",
+    )
+}
+
+fn old_bucket(ZoneBucket { zone, bucket }: &ZoneBucket) -> Risk {
+    Check::Bucket.risk(
+        format!(
+            "The zone {zone} still keeps its contents in the old bucket {bucket}, so do not \
+             remove that bucket."
+        ),
+        format!(
+            "stop all writes to the zone, run `nexus backup DEST`, and then `nexus zones restore \
+             {zone} --replace --from DEST`"
+        ),
+    )
 }
 
 async fn backup(client: &Client, now: Timestamp) -> Result<Option<Risk>> {

@@ -71,6 +71,7 @@ impl Status {
             last: noted.last.clone(),
             every_seconds: every.map(|every| every.as_secs()),
             error: noted.error.clone(),
+            ..BackupStatus::default()
         }
     }
 }

@@ -121,6 +121,15 @@ impl Drivers for Configured {
         bucket::connect(&self.0, uri, writable).await
     }
 
+    async fn probe_bucket(&self) -> Result<()> {
+        if let Some(uri) = super::bucket_of(&self.0)
+            && let Some(store) = self.open_bucket(uri, false).await?
+        {
+            store.list("", None, 1).await?;
+        }
+        Ok(())
+    }
+
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()> {
         let config = &self.config_of(Some(zone))?;
         bucket::erase(&StoreOpener { config, folder }).await

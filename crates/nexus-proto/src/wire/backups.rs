@@ -6,7 +6,10 @@ messages! {
     BackupInfo = BackupInfo {
         id, destination, created = created_ns, zones, metadata_only, added_bytes, problems,
     }
-    BackupStatus = BackupStatus { last, every_seconds, error, }
+    BackupStatus = BackupStatus {
+        last, every_seconds, error, bucket_problem, zones_in_old_buckets,
+    }
+    ZoneBucket = ZoneBucket { zone, bucket, }
     PrunedBackups = PrunedBackups { removed, kept, objects, }
     RestoreReport = RestoreReport { zone, revision, secrets, problems, site, }
 }
@@ -18,6 +21,6 @@ requests! {
     CheckBackup = CheckBackupRequest { destination, id, }
     RestoreZone = RestoreZoneRequest { name, destination, id, replace, }
     ImportZone = ImportBegin { name, replace, check, description, quota, storage_quota, }
-    GetBackupStatus = GetBackupStatusRequest { }
+    GetBackupStatus = GetBackupStatusRequest { check_bucket, }
     RecordBackup = RecordBackupRequest { backup, }
 }

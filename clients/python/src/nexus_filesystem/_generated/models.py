@@ -70,9 +70,11 @@ class BackupInfo(Model):
 
 class BackupStatus(Model):
     """The backup status of a node."""
+    bucket_problem: str | None = None
     error: str | None = None
     every_seconds: int | None = None
     last: BackupInfo | None = None
+    zones_in_old_buckets: list[ZoneBucket]
 
 class BatchChanged(Model):
     """The result of a batch."""
@@ -1467,6 +1469,11 @@ class WorkspacePage(Model):
     next: str | None = None
     workspaces: list[Workspace]
 
+class ZoneBucket(Model):
+    """A zone, and the bucket that holds its file contents."""
+    bucket: str
+    zone: str
+
 class ZoneInfo(Model):
     """A zone. It has its own files, keys, users and history."""
     bytes: int | None = None
@@ -1620,5 +1627,6 @@ __all__ = ["AccountAuthorization", "AccountProvider", "ActivityPage", "AddToTraj
     "TaskQueuePage", "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange", "TreeDiffPage",
     "TreeEvent", "UndoConflict", "UndoEffect", "UndoLines", "UndoMerged", "UndoReport", "UnfinishedUpload",
     "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage", "Usage", "User", "Verdict",
-    "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage", "WriteStepParam", "ZoneInfo",
-    "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement", "ZoneShare", "ZoneSplit", "ZoneStatus"]
+    "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage", "WriteStepParam",
+    "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement", "ZoneShare", "ZoneSplit",
+    "ZoneStatus"]

@@ -70,7 +70,7 @@ class Operations:
         """Restore one zone from a backup in a bucket. The other zones are not touched. Requires admin rights."""
 
     @operation("GET", "backups/status")
-    def backup_status(self) -> m.BackupStatus:
+    def backup_status(self, *, check_bucket: bool = False) -> m.BackupStatus:
         """Show when the node was last backed up. Requires admin rights."""
 
     @operation("POST", "backups/status", body=True)
