@@ -64,7 +64,7 @@ enum Command {
     Console(console::Task),
     /// List the guarantees with the tests that prove them, or only those that contain all of the given words.
     Promises { words: Vec<String> },
-    /// Run the benchmarks of docs/PERFORMANCE.md in release builds. They take a few minutes after the build.
+    /// Run the benchmarks of docs/PERFORMANCE.md in release builds. All groups together take about an hour.
     Bench {
         /// What to measure and how; `--help` lists it. `peers` compares Nexus with JuiceFS, MinIO and etcd.
         /// `scaling` measures how a cluster grows, which is also the last step of `cluster`.
