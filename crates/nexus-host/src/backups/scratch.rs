@@ -143,17 +143,20 @@ impl Temporary {
     }
 }
 
-/// Replaces the advice to restore from a backup, which is meant for damage in a live zone. The
-/// facts in parentheses after the advice are kept.
+/// Replaces any advice to restore something, which is meant for damage in a live zone. Verification
+/// reports problems as text, in the form of every error: `damage; advice (facts)`.
 fn with_backup_advice(problem: String) -> String {
-    let Some((damage, advice)) = problem.rsplit_once("; restore it from ") else {
-        return problem;
-    };
-    let facts = advice.find(" (").map_or("", |start| &advice[start..]);
-    format!(
-        "{damage}; this backup is damaged, so use another one, or run `nexus verify` and back up \
-         to a new destination{facts}"
-    )
+    for (start, separator) in problem.match_indices("; ") {
+        let (damage, rest) = (&problem[..start], &problem[start + separator.len()..]);
+        let (advice, facts) = rest.split_at(rest.find(" (").unwrap_or(rest.len()));
+        if advice.contains("restore ") && !advice.contains(separator) {
+            return format!(
+                "{damage}; this backup is damaged, so use another one, or run `nexus verify` and \
+                 back up to a new destination{facts}"
+            );
+        }
+    }
+    problem
 }
 
 async fn restore_and_verify(
