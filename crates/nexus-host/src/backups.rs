@@ -281,7 +281,7 @@ impl Backups for NodeBackups {
     async fn status_with_bucket(&self, zones: &ServedZones) -> Result<BackupStatus> {
         let storage = &self.host.environment.storage;
         let mut status = self.status().await?;
-        let probe = tokio::time::timeout(PROBE_WITHIN, storage.drivers.probe_bucket());
+        let probe = tokio::time::timeout(PROBE_WITHIN, storage.probe_bucket());
         status.bucket_problem = match probe.await {
             Ok(probed) => probed.err().as_ref().map(Error::to_string),
             Err(_) => Some(format!(
@@ -292,10 +292,17 @@ impl Backups for NodeBackups {
         };
         let own = storage.bucket.as_ref();
         for zone in zones.listed().await? {
-            if let Some(Ok(bucket)) = zone.bucket.as_deref().map(str::parse::<StoreUri>)
-                && !zone.destroyed
-                && own.is_none_or(|own| !is_same_place(own, &bucket))
-            {
+            let Some(url) = zone.bucket.as_ref().filter(|_| !zone.destroyed) else {
+                continue;
+            };
+            let bucket = url.parse::<StoreUri>().map_err(|why| {
+                Error::corrupt(
+                    "a zone's recorded bucket URL is invalid; restore the node from a backup",
+                )
+                .with("zone", &zone.name)
+                .with("why", why)
+            })?;
+            if own.is_none_or(|own| !is_same_place(own, &bucket)) {
                 status.zones_in_old_buckets.push(ZoneBucket {
                     zone: zone.name.clone(),
                     bucket: bucket.to_string(),

@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use async_trait::async_trait;
 use nexus_api::ROOT_ZONE;
 use nexus_fs::{Stores, Zone, ZoneConfig};
-use nexus_kernel::{Metastore, ObjectStore, Result};
+use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use nexus_platform::folders::{make_folder, zone_folder};
 use nexus_platform::managed::{self, Opened};
+use nexus_platform::probe;
 use nexus_platform::store_uri::StoreUri;
 use nexus_server::ConsistencyCheck;
 use nexus_server::mechanisms::Copies;
@@ -47,11 +48,6 @@ pub trait Drivers: Send + Sync + 'static {
         uri: &StoreUri,
         writable: bool,
     ) -> Result<Option<Arc<dyn ObjectStore>>>;
-
-    /// Fails if the node keeps its contents in a bucket that it cannot read now. It writes nothing.
-    async fn probe_bucket(&self) -> Result<()> {
-        Ok(())
-    }
 
     /// Empties the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()>;
@@ -107,6 +103,8 @@ pub struct Storage {
     pub disk_reserve_bytes: u64,
     /// The bucket that holds a single node's file contents. `None` if the zones are shared.
     pub bucket: Option<StoreUri>,
+    /// The bucket in the node's settings, whether or not the zones are shared.
+    pub configured_bucket: Option<StoreUri>,
     /// The URL of the configured bucket without its secrets, or nothing if there is none.
     pub contents_store: String,
     /// Set while the root zone does not use that bucket. No other zone moves there before it, so that
@@ -129,6 +127,18 @@ impl Storage {
     /// Returns the bucket's URL in the form that the list of zones records.
     pub(crate) fn bucket_url(&self) -> Option<String> {
         self.bucket.as_ref().map(StoreUri::unmasked)
+    }
+
+    /// Fails if a bucket is configured and cannot be read now. It writes nothing.
+    pub(crate) async fn probe_bucket(&self) -> Result<()> {
+        let Some(uri) = &self.configured_bucket else {
+            return Ok(());
+        };
+        let store = self.drivers.open_bucket(uri, false).await?.ok_or_else(|| {
+            Error::invalid("this build has no driver for the bucket; use one with all features")
+                .with("bucket", uri)
+        })?;
+        probe::objects((store, None)).await.map(drop)
     }
 
     pub(crate) async fn open(&self, zone: Option<&ListedZone>) -> Result<OpenStores> {

@@ -34,6 +34,7 @@ pub(crate) fn storage(config: &Config) -> Storage {
         is_durable: stores.iter().all(|store| store.scheme() != "memory"),
         disk_reserve_bytes: config.disk_reserve_bytes,
         bucket: super::bucket_of(config).filter(|_| !is_shared).cloned(),
+        configured_bucket: super::bucket_of(config).cloned(),
         contents_store: super::bucket_of(config)
             .map(location_of)
             .unwrap_or_default(),
@@ -119,15 +120,6 @@ impl Drivers for Configured {
         writable: bool,
     ) -> Result<Option<Arc<dyn ObjectStore>>> {
         bucket::connect(&self.0, uri, writable).await
-    }
-
-    async fn probe_bucket(&self) -> Result<()> {
-        if let Some(uri) = super::bucket_of(&self.0)
-            && let Some(store) = self.open_bucket(uri, false).await?
-        {
-            store.list("", None, 1).await?;
-        }
-        Ok(())
     }
 
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()> {
