@@ -25,6 +25,10 @@ use crate::node::{Folder, Node, Program, command};
 const AGENTS_PER_ZONE: usize = 2;
 /// The run ends early after this many failed tasks.
 const FAILURES_MAX: usize = 100;
+/// An extra MCP session is abandoned after this many tasks. Sessions that open during other work
+/// keep more memory resident than those that first filled the table, so the warm-up must replace
+/// them all. The rate stays the same afterwards, which makes a leak for each session easy to see.
+const TASKS_PER_ABANDONED_SESSION: u32 = 8;
 const UPLOAD_EXPIRY: &str = "uploads.expire_after";
 
 /// Runs mixed agent work against a node with retention on, and records what the node uses.
@@ -71,12 +75,19 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let gap = Duration::from_secs(1) / options.rate;
     let (period, start) = (gap * agents.len() as u32, Instant::now());
     let (sender, done) = mpsc::channel();
-    let work = |(agent, index)| {
-        work(agent, start + gap * index, period, &sender);
+    let work = |(mut agent, index): (Agent, u32)| {
+        repeat(|| agent.next_task(), start + gap * index, period, &sender);
         Ok(())
     };
-    let (worked, verdict) = both(
-        || in_parallel(agents.into_iter().zip(0..), work),
+    let mut admin = node.admin();
+    let abandon = || {
+        if options.only.is_empty() || options.only.iter().any(|task| task == "mcp") {
+            let task = || (mcp::abandon_session(&mut admin), Vec::new());
+            repeat(task, start, gap * TASKS_PER_ABANDONED_SESSION, &sender);
+        }
+    };
+    let (((), worked), verdict) = both(
+        || both(abandon, || in_parallel(agents.into_iter().zip(0..), work)),
         || observe(&node, &folder.path, options.minutes, done),
     );
     worked.and(verdict).with_context(|| {
@@ -108,10 +119,10 @@ fn prepare(node: &Node, options: &Options) -> Result<Vec<Agent>> {
 }
 
 /// Begins a task once in each period, until nobody receives the outcomes any more.
-fn work(mut agent: Agent, mut due: Instant, period: Duration, done: &Sender<Done>) {
+fn repeat(mut task: impl FnMut() -> Done, mut due: Instant, period: Duration, done: &Sender<Done>) {
     loop {
         pause_until(due);
-        if done.send(agent.next_task()).is_err() {
+        if done.send(task()).is_err() {
             return;
         }
         due += period;
