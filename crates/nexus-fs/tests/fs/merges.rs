@@ -533,3 +533,26 @@ async fn disjoint_changes_are_both_there_after_a_merge() {
         assert_eq!(merged, both, "seed {seed}");
     }
 }
+
+/// The removed directory has not been purged at the first merge, which is the base of the second.
+#[tokio::test]
+async fn a_directory_that_was_removed_and_created_again_takes_part_in_later_merges() {
+    for action in [
+        Remove("build"),
+        Rename("build", "out"),
+        Mode("build", 0o700),
+    ] {
+        let (_zone, files) = fresh().await;
+        put(&files, "/t/build/old", "old").await;
+        fork(&files, "/t", "/f").await;
+        for actions in [&[Remove("build"), Write("build/new", "new")][..], &[action]] {
+            for action in actions {
+                action.perform(&files, "/f").await;
+            }
+            let report = merge(&files, MergeStrategy::Report).await;
+            assert!(report.applied, "{action:?}: {report:?}");
+            let target = random::facts(&files, "/t").await;
+            assert_eq!(target, random::facts(&files, "/f").await, "{action:?}");
+        }
+    }
+}

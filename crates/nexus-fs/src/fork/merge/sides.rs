@@ -136,11 +136,9 @@ impl<'a> Sides<'a> {
         let Some(shown) = self.part.shown(source) else {
             return Ok(false);
         };
-        let before = self.before();
-        match before.inode(shown).await? {
-            Some(inode) => before.is_below(inode.record.parent, self.root()).await,
-            None => Ok(false),
-        }
+        // A removed directory keeps its inode until it is purged, so look for a path.
+        let path = self.before().path_within(shown, self.root()).await?;
+        Ok(path.is_some())
     }
 
     /// Records how far the fork has been merged, and pins that state as the base of the next merge.

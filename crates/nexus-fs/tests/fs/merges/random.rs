@@ -22,7 +22,7 @@ const STORIES: u64 = 40;
 const DEEDS: usize = 14;
 
 /// Describes every entry below a directory, except for its timestamps and creator.
-async fn facts(files: &Session, top: &str) -> BTreeMap<String, String> {
+pub(super) async fn facts(files: &Session, top: &str) -> BTreeMap<String, String> {
     let options = ListOptions {
         recursive: true,
         limit: 1_000,
