@@ -31,6 +31,7 @@ mod walk;
 
 use gather::{Collector, Method};
 pub use page::{DIFF_TREE_LIMIT_MAX, TreeDiffPage, TreeDiffQuery};
+use pairs::InPlace;
 use side::{NEW, OLD, Side};
 
 pub use nexus_api::TreeChangeKind;
@@ -160,12 +161,14 @@ impl Session {
                 .with("from", sides[OLD].at)
                 .with("to", sides[NEW].at));
             }
-            self.compare_sides(sides, options, way).await
+            self.compare_sides(sides, options, way, InPlace::SamePath)
+                .await
         })
     }
 
     /// Compares a directory, identified by its inode, between two revisions. Paths are reported and
-    /// visibility is decided as if the directory had been at `path` in both revisions.
+    /// visibility is decided as if the directory had been at `path` in both revisions. The result
+    /// is for a merge to replay, so it follows [`InPlace::SameParent`].
     pub(crate) async fn diff_directory(
         &self,
         (path, chain): (&str, &[u64]),
@@ -179,7 +182,8 @@ impl Session {
             Ok::<_, Error>(Side::new(view, at, found, path.to_owned(), chain))
         });
         let sides = [from.await?, to.await?];
-        self.compare_sides(sides, options, Method::Shorter).await
+        self.compare_sides(sides, options, Method::Shorter, InPlace::SameParent)
+            .await
     }
 
     async fn compare_sides(
@@ -187,12 +191,13 @@ impl Session {
         sides: [Side<'_>; 2],
         options: DiffTreeOptions,
         way: Method,
+        in_place: InPlace,
     ) -> Result<TreeDiff> {
         let (from, to) = (sides[OLD].at, sides[NEW].at);
         let mut gather = Collector::new(self, sides);
         gather.gather(way).await?;
         let (sides, found) = gather.done();
-        let changes = compare::changes(self, sides, found, options).await?;
+        let changes = compare::changes(self, sides, found, options, in_place).await?;
         Ok(TreeDiff { from, to, changes })
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use nexus_kernel::Result;
 
 use super::gather::Found;
-use super::pairs::{Leaf, Pair, hide, pairs};
+use super::pairs::{InPlace, Leaf, Pair, hide, pairs};
 use super::side::{Located, NEW, OLD, Side};
 use super::{DiffTreeOptions, TreeChange, TreeChangeKind};
 use crate::cache::CachedInode;
@@ -30,8 +30,9 @@ pub(super) async fn changes(
     mut sides: [Side<'_>; 2],
     found: Found,
     options: DiffTreeOptions,
+    in_place: InPlace,
 ) -> Result<Vec<TreeChange>> {
-    let mut pairs = pairs(&mut sides, found).await?;
+    let mut pairs = pairs(&mut sides, found, in_place).await?;
     hide(session, &sides, &mut pairs).await?;
     let mixed = mixed(&pairs);
     let mut rows = Vec::with_capacity(pairs.len());

@@ -1,7 +1,7 @@
 //! Pairs the removed names of a tree comparison with the added names, to detect moves (the same
 //! inode at another path) and replacements (another inode at the same path).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use nexus_kernel::Result;
@@ -21,10 +21,26 @@ pub(super) struct Leaf {
     pub directory: Option<Arc<Located>>,
 }
 
+impl Leaf {
+    fn parent(&self) -> Option<u64> {
+        self.directory.as_ref()?.chain.last().copied()
+    }
+}
+
+/// What it takes for an entry to count as unmoved, or as replaced by another.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum InPlace {
+    /// The path is the same, which is what a reader of the comparison expects.
+    SamePath,
+    /// The parent directories must correspond too. After `mv d old; mkdir d; mv old/x d`, the file
+    /// `d/x` has moved, because replaying only the first two steps would leave it in `old`.
+    SameParent,
+}
+
 /// An entry of the old tree and the corresponding entry of the new tree. Either may be missing.
 pub(super) struct Pair {
     pub sides: [Option<Leaf>; 2],
-    /// Whether both entries are the same inode at different paths.
+    /// Whether both entries are the same inode in different places.
     pub moved: bool,
 }
 
@@ -38,7 +54,11 @@ impl Pair {
 }
 
 /// Pairs the collected names.
-pub(super) async fn pairs(sides: &mut [Side<'_>; 2], found: Found) -> Result<Vec<Pair>> {
+pub(super) async fn pairs(
+    sides: &mut [Side<'_>; 2],
+    found: Found,
+    in_place: InPlace,
+) -> Result<Vec<Pair>> {
     let [old, new] = found.differ;
     let mut pairing = Pairing {
         tops: [OLD, NEW].map(|side| sides[side].place().path.clone()),
@@ -52,7 +72,10 @@ pub(super) async fn pairs(sides: &mut [Side<'_>; 2], found: Found) -> Result<Vec
     let old = leaves(&mut sides[OLD], old).await?;
     let new = leaves(&mut sides[NEW], new).await?;
     let rest = pairing.by_inode([old, new]);
-    let rest = pairing.by_path(rest);
+    let mut rest = pairing.by_path(rest);
+    if in_place == InPlace::SameParent {
+        pairing.check_parents(&mut rest);
+    }
     for (side, leaves) in rest.into_iter().enumerate() {
         let alone = leaves.into_iter().map(|leaf| {
             let mut sides = [None, None];
@@ -148,6 +171,36 @@ impl Pairing {
             }
         }
         [gone, came.into_values().collect()]
+    }
+
+    /// Finds the pairs that share a path although their parents do not correspond. Two names of one
+    /// inode become a move, and any others return to `unpaired`.
+    fn check_parents(&mut self, unpaired: &mut [Vec<Leaf>; 2]) {
+        let mut pairs = std::mem::take(&mut self.pairs);
+        // A parent's path is shorter, so it is decided before its entries.
+        pairs.sort_by_key(|pair| pair.sides[NEW].as_ref().map(|leaf| leaf.path.len()));
+        let mut replaced = HashSet::new();
+        for pair in pairs {
+            let Pair {
+                sides: [Some(old), Some(new)],
+                moved: false,
+            } = pair
+            else {
+                self.pairs.push(pair);
+                continue;
+            };
+            let parents = [old.parent(), new.parent()];
+            let stays = parents[OLD] == parents[NEW] || replaced.contains(&parents);
+            if old.dentry.ino == new.dentry.ino {
+                self.pairs.push(Pair::of(old, new, !stays));
+            } else if stays {
+                replaced.insert([Some(old.dentry.ino), Some(new.dentry.ino)]);
+                self.pairs.push(Pair::of(old, new, false));
+            } else {
+                unpaired[OLD].push(old);
+                unpaired[NEW].push(new);
+            }
+        }
     }
 
     fn same_place(&self, old: &Leaf, new: &Leaf) -> bool {

@@ -118,7 +118,7 @@ impl Planner<'_, '_> {
         ino: u64,
         theirs: &InodeRecord,
     ) -> Result<()> {
-        if !self.plan.taken.insert(at.path()) {
+        if !self.plan.taken.take(&at) {
             self.conflict(MergeConflictKind::Kind, at.path());
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl Planner<'_, '_> {
             let theirs = self.record_theirs(new).await?;
             let made = NewEntry::of(self.sides.theirs(), path, new.ino.0, &theirs).await?;
             self.plan.note(MergeChangeKind::Added, target.clone());
-            self.plan.taken.insert(target.clone());
+            self.plan.taken.take_path(target.clone());
             let at = Destination::Path(target);
             self.plan.additions.push(Addition { at, made });
         }

@@ -40,9 +40,8 @@ struct Move<'c> {
 
 impl Move<'_> {
     fn is_there(&self) -> bool {
-        self.to
-            .as_ref()
-            .is_some_and(|to| to.path() == self.ours.path)
+        let occupant = self.to.as_ref().and_then(Location::occupant);
+        occupant.is_some_and(|path| path == self.ours.path)
     }
 }
 
@@ -162,7 +161,7 @@ impl Planner<'_, '_> {
         for one in going() {
             let free = one.to.as_ref().filter(|to| self.is_free(to));
             match free {
-                Some(to) if !one.is_there() => _ = takers.insert(to.path(), one),
+                Some(to) if !one.is_there() => takers.extend(to.occupant().zip(Some(one))),
                 _ => stay.push(one),
             }
         }
@@ -187,7 +186,7 @@ impl Planner<'_, '_> {
                 continue;
             }
             let to = to.clone();
-            if !one.goes || !self.plan.taken.insert(to.path()) {
+            if !one.goes || !self.plan.taken.take(&to) {
                 self.conflict(MergeConflictKind::Renamed, to.path());
                 continue;
             }
@@ -236,7 +235,7 @@ fn in_order(moves: Vec<Move<'_>>) -> Vec<Move<'_>> {
         let mut chain = Vec::new();
         let mut next = Some(i);
         while let Some(one) = next.and_then(|i| rest[i].take()) {
-            let to = one.to.as_ref().map(Location::path);
+            let to = one.to.as_ref().and_then(Location::occupant);
             next = to.and_then(|to| frees.get(&to).copied());
             chain.push(one);
         }

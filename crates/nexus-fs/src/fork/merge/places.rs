@@ -38,6 +38,37 @@ impl Location {
     pub(super) fn path(&self) -> String {
         path::join(&self.directory.path, &self.name)
     }
+
+    /// Returns the path of the entry that has this name before the merge, if there is one. A name in
+    /// a new directory has none, even if a directory that moves away has an entry at the same path.
+    pub(super) fn occupant(&self) -> Option<String> {
+        self.found.map(|_| self.path())
+    }
+}
+
+/// The names that a merge assigns. Two of them may have the same path, if one is in a directory
+/// that moves away and the other is in the new directory that takes its place.
+#[derive(Default)]
+pub(super) struct TakenNames(HashMap<String, Vec<Option<DirectoryRef>>>);
+
+impl TakenNames {
+    /// Takes a name in a directory. Returns `false` if it was taken already.
+    pub(super) fn take(&mut self, at: &Location) -> bool {
+        let directories = self.0.entry(at.path()).or_default();
+        let directory = Some(at.directory.is);
+        let is_free = !directories.contains(&directory) && !directories.contains(&None);
+        directories.push(directory);
+        is_free
+    }
+
+    /// Takes a path, in whichever directory it leads to.
+    pub(super) fn take_path(&mut self, path: String) {
+        self.0.entry(path).or_default().push(None);
+    }
+
+    pub(super) fn contains(&self, path: &str) -> bool {
+        self.0.contains_key(path)
+    }
 }
 
 /// A cache of the target's directories, keyed by their inode numbers in the fork.

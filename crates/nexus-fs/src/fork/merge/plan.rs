@@ -10,7 +10,7 @@ use super::change::Planner;
 use super::contents::Texts;
 use super::in_place::{InPlaceAction, InPlaceChange};
 use super::names::{RemovedDirectory, of_kind};
-use super::places::TargetDirectories;
+use super::places::{TakenNames, TargetDirectories};
 use super::resolutions::Resolutions;
 use super::sides::Sides;
 use super::{
@@ -40,8 +40,7 @@ pub(super) struct Plan {
     pub conflicts: Vec<MergeConflict>,
     /// The paths that the merge frees.
     pub freed: HashSet<String>,
-    /// The paths that the merge assigns to an entry.
-    pub taken: HashSet<String>,
+    pub taken: TakenNames,
     /// The files of the target whose content has already been planned.
     pub decided: HashSet<u64>,
 }

@@ -37,6 +37,28 @@ const TAKEN: &[(Deeds, &[Found])] = &[
         &[Remove("a"), Mkdir("a"), Rename("d", "a/d")],
         &[("a/d/x", Some("x\n")), ("d", None)],
     ),
+    // An entry keeps its path, although its directory moves away.
+    (
+        &[Rename("d", "old"), Mkdir("d"), Rename("old/x", "d/x")],
+        &[("d/x", Some("x\n")), ("old/x", None)],
+    ),
+    (
+        &[Rename("d", "old"), Remove("old/e"), Write("d/e/y", "Y\n")],
+        &[
+            ("d/e/y", Some("Y\n")),
+            ("old/e/y", None),
+            ("old/x", Some("x\n")),
+        ],
+    ),
+    // A directory that moves away and its successor both get an entry with the same name.
+    (
+        &[
+            Rename("d", "old"),
+            Write("old/n", "1\n"),
+            Write("d/n", "2\n"),
+        ],
+        &[("old/n", Some("1\n")), ("d/n", Some("2\n"))],
+    ),
     // A chain of renames.
     (
         &[Rename("raw", "z"), Rename("a", "raw"), Write("a", "A\n")],

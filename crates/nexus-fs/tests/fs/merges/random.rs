@@ -158,13 +158,13 @@ async fn a_merge_into_what_stayed_makes_it_the_fork() {
     for seed in 0..widened(STORIES) {
         let mut random = StdRng::seed_from_u64(seed);
         let (_zone, files) = begun(&mut random).await;
-        for round in 0..2 {
+        for round in 0..6 {
             deeds(&files, &mut random, "/f").await;
             let [planned, report] = planned_and_done(&files, MergeStrategy::Report).await;
             assert!(report.applied, "seed {seed}, {round}: {report:?}");
             assert_eq!(planned.changes, report.changes, "seed {seed}, {round}");
             let (target, fork) = (facts(&files, "/t").await, facts(&files, "/f").await);
-            assert_eq!(target, fork, "seed {seed}, {round}: {report:#?}");
+            assert_eq!(target, fork, "seed {seed}, {round}: {report:?}");
         }
     }
 }
