@@ -56,6 +56,8 @@ fn mounts_work_between_the_members_of_a_cluster() {
         "tags_are_found",
         // It restarts only one member with the key.
         "has_a_master_key",
+        // It gets its revisions from a crash, after which only a single node skips numbers.
+        "with_many_revisions",
         // These need a single node's data folder, hook programs or modes.
         "zone_format_11",
         "hooks_of_each_zone",

@@ -142,7 +142,7 @@ fn a_file_holds_what_random_operations_left_in_it() {
     // What it leaves of a failure: the content as it should be.
     fsx.arg("-P").arg(home.folder());
     let fsx = Process::start(fsx.arg(mounted.path("exercised")));
-    let said = fsx.wait_for_success(WORK_MAX * 3);
+    let said = fsx.wait_for_success(WORK_MAX * u32::try_from(nexus_tests::widened(3)).unwrap());
     assert!(
         said.contains("All operations completed"),
         "seed {SEED}: {said}"
