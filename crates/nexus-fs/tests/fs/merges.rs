@@ -556,3 +556,22 @@ async fn a_directory_that_was_removed_and_created_again_takes_part_in_later_merg
         }
     }
 }
+
+#[tokio::test]
+async fn directories_that_were_moved_into_each_other_are_a_conflict() {
+    for destination in ["b/a", "b/new/a"] {
+        let (_zone, files) = fresh().await;
+        put(&files, "/t/a/x", "x").await;
+        put(&files, "/t/b/y", "y").await;
+        fork(&files, "/t", "/f").await;
+        Mkdir("b/new").perform(&files, "/f").await;
+        Rename("a", destination).perform(&files, "/f").await;
+        Rename("b", "a/b").perform(&files, "/t").await;
+
+        let report = merge(&files, MergeStrategy::Report).await;
+        let kinds = Vec::from_iter(report.conflicts.iter().map(|conflict| conflict.kind));
+        assert_eq!(kinds, [MergeConflictKind::Renamed]);
+        assert!(merge(&files, MergeStrategy::Ours).await.applied);
+        assert_eq!(text(&files, "/t/a/b/y").await, "y");
+    }
+}

@@ -84,7 +84,7 @@ impl Plan {
 }
 
 /// Returns a path and the paths of its ancestors.
-fn above(path: &str) -> impl Iterator<Item = &str> {
+pub(super) fn above(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(path), |path| {
         path::split(path).map(|(directory, _)| directory)
     })

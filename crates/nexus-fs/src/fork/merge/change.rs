@@ -125,7 +125,7 @@ impl Planner<'_, '_> {
         self.plan.note(MergeChangeKind::Added, at.path());
         let made = NewEntry::of(self.sides.theirs(), path, ino, theirs).await?;
         if theirs.is_dir() {
-            self.places.made(ino, at.path());
+            self.places.made(ino, &at);
             self.plan.placements.push(Placement::Make { ino, made, at });
         } else {
             let at = Destination::Location(at);

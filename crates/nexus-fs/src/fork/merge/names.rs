@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 
 use nexus_kernel::Result;
 
-use super::apply::Placement;
+use super::apply::{Placement, above};
 use super::change::{Planner, TargetEntry};
 use super::places::Location;
 use super::{MergeChange, MergeChangeKind, MergeConflictKind};
@@ -58,7 +58,10 @@ impl Planner<'_, '_> {
             for one in &mut moves {
                 one.to = self.spot_in_theirs(one.new_path, one.new.ino.0).await?;
             }
-            let blocked = self.blocked(&moves);
+            let mut blocked = self.blocked(&moves);
+            if blocked.is_empty() {
+                blocked = self.circular(&moves);
+            }
             if blocked.is_empty() {
                 self.moves(moves).await?;
                 return self.lost(&lost).await;
@@ -144,7 +147,7 @@ impl Planner<'_, '_> {
         if let Some(spot) = self.spot_in_theirs(&change.path, ino).await?
             && self.is_free(&spot)
         {
-            self.places.made(ino, spot.path());
+            self.places.made(ino, &spot);
         }
         Ok(())
     }
@@ -172,6 +175,28 @@ impl Planner<'_, '_> {
             stay.extend(takers.remove(&one.ours.path));
         }
         blocked
+    }
+
+    /// Returns the moves that would put a directory inside itself, as when the fork has moved `a`
+    /// into `b` and the target has moved `b` into `a`. They are identified as in `blocked`.
+    fn circular(&self, moves: &[Move<'_>]) -> HashSet<String> {
+        let going = || moves.iter().filter(|one| one.goes && one.new.is_dir());
+        let by_path: HashMap<&str, &Move<'_>> = going().map(|one| (&*one.ours.path, one)).collect();
+        // The move that carries another move's destination along.
+        let carrier = |one: &&Move<'_>| {
+            let destination = self.places.existing_above(one.to.as_ref()?);
+            above(destination).find_map(|path| by_path.get(path).copied())
+        };
+        let is_circular = |one: &&Move<'_>| {
+            // The bound ends a cycle that this move is not part of.
+            std::iter::successors(carrier(one), carrier)
+                .take(by_path.len().min(path::DEPTH_MAX))
+                .any(|other| other.new_path == one.new_path)
+        };
+        going()
+            .filter(is_circular)
+            .map(|one| one.new_path.to_owned())
+            .collect()
     }
 
     async fn moves(&mut self, moves: Vec<Move<'_>>) -> Result<()> {

@@ -73,13 +73,27 @@ impl TakenNames {
 
 /// A cache of the target's directories, keyed by their inode numbers in the fork.
 #[derive(Default)]
-pub(super) struct TargetDirectories(HashMap<u64, Option<Directory>>);
+pub(super) struct TargetDirectories {
+    known: HashMap<u64, Option<Directory>>,
+    /// For each new directory, the path of its nearest ancestor that exists before the merge.
+    ancestors: HashMap<u64, String>,
+}
 
 impl TargetDirectories {
     /// Records a directory that will be created.
-    pub(super) fn made(&mut self, ino: u64, path: String) {
-        let is = DirectoryRef::New(ino);
-        self.0.insert(ino, Some(Directory { path, is }));
+    pub(super) fn made(&mut self, ino: u64, at: &Location) {
+        let (path, is) = (at.path(), DirectoryRef::New(ino));
+        self.known.insert(ino, Some(Directory { path, is }));
+        self.ancestors
+            .insert(ino, self.existing_above(at).to_owned());
+    }
+
+    /// Returns the path of the nearest directory above a name that exists before the merge.
+    pub(super) fn existing_above<'a>(&'a self, at: &'a Location) -> &'a str {
+        match at.directory.is {
+            DirectoryRef::There(_) => &at.directory.path,
+            DirectoryRef::New(ino) => &self.ancestors[&ino],
+        }
     }
 
     /// Returns the target's directory for a directory of the fork: its counterpart, wherever that
@@ -94,12 +108,12 @@ impl TargetDirectories {
         let mut above = Vec::new();
         let mut here = ino;
         let mut found = loop {
-            if let Some(known) = self.0.get(&here) {
+            if let Some(known) = self.known.get(&here) {
                 break known.clone();
             }
             if let Some(found) = by_inode(tx, sides, here).await? {
                 let found = Some(found);
-                self.0.insert(here, found.clone());
+                self.known.insert(here, found.clone());
                 break found;
             }
             let Some(record) = record_in_fork(sides, here).await? else {
@@ -113,7 +127,7 @@ impl TargetDirectories {
                 Some(parent) => by_name(tx, &parent, &name).await?,
                 None => None,
             };
-            self.0.insert(ino, found.clone());
+            self.known.insert(ino, found.clone());
         }
         Ok(found)
     }
