@@ -41,7 +41,7 @@ impl Session {
     /// - `NotFound` if the path exists neither at that point nor now, or history does not reach
     ///   back to the point.
     /// - `InvalidArgument` if a selected path is not below `path`.
-    /// - `Conflict` if the parent directory no longer exists.
+    /// - `Conflict` if the parent directory no longer exists, or another has replaced it.
     /// - `PermissionDenied` if the caller could not make one of the changes directly.
     /// - `LimitExceeded` if the changes do not fit in one commit.
     pub fn restore<'a>(
@@ -177,6 +177,17 @@ impl<'c> Comparison<'c> {
             return Err(Error::not_found(
                 "this path does not exist now and did not exist at that point; list the \
                  directory as of that point",
+            )
+            .with("path", path));
+        }
+        // The entry would return to its old parent, and so vanish from the path that was asked for.
+        if let (Some((old_name, _)), Some((name, _))) = (&was, &is)
+            && old_name != name
+            && !has_directory
+        {
+            return Err(Error::conflict(
+                "another directory has replaced the parent of this path; restore the parent, or read \
+                 the old content with `nexus cat --at`",
             )
             .with("path", path));
         }

@@ -203,3 +203,15 @@ async fn what_was_moved_in_stays_where_there_is_no_room_for_it() {
     }
     world.assert_sound().await;
 }
+
+#[tokio::test]
+async fn a_file_is_not_restored_into_a_directory_that_another_has_replaced() {
+    let world = World::new().await;
+    let point = before(&world).await;
+    rename(&world.ours, "/w/d", "/w/old").await;
+    put(&world.ours, "/w/d/b", "new").await;
+    refused(world.restore_some(point, &["d/b"]).await, Kind::Conflict);
+    assert_eq!(text(&world.ours, "/w/d/b").await, "new");
+    world.restore("/w/d", point).await;
+    assert_eq!(text(&world.ours, "/w/d/b").await, "2");
+}
