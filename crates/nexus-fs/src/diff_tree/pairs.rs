@@ -1,5 +1,5 @@
 //! Pairs the removed names of a tree comparison with the added names, to detect moves (the same
-//! inode at another path) and replacements (another inode at the same path).
+//! inode in another place) and replacements (another inode at the same path).
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -32,8 +32,9 @@ impl Leaf {
 pub(super) enum InPlace {
     /// The path is the same, which is what a reader of the comparison expects.
     SamePath,
-    /// The parent directories must correspond too. After `mv d old; mkdir d; mv old/x d`, the file
-    /// `d/x` has moved, because replaying only the first two steps would leave it in `old`.
+    /// The parent must also be the same directory, or one that replaced it when it was removed.
+    /// After `mv d old; mkdir d; mv old/x d`, the file `d/x` has moved, because replaying only the
+    /// first two steps would leave it in `old`.
     SameParent,
 }
 
@@ -173,8 +174,8 @@ impl Pairing {
         [gone, came.into_values().collect()]
     }
 
-    /// Finds the pairs that share a path although their parents do not correspond. Two names of one
-    /// inode become a move, and any others return to `unpaired`.
+    /// Finds the pairs that share a path but do not meet [`InPlace::SameParent`]. A pair with the
+    /// same inode becomes a move, and any other returns to `unpaired`.
     fn check_parents(&mut self, unpaired: &mut [Vec<Leaf>; 2]) {
         let mut pairs = std::mem::take(&mut self.pairs);
         // A parent's path is shorter, so it is decided before its entries.

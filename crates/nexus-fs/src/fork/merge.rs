@@ -62,7 +62,7 @@ pub struct MergeReport {
 pub struct MergeChange {
     /// The kind of change.
     pub kind: MergeChangeKind,
-    /// The path in the target.
+    /// The path in the target. Its directories have the names that they had before the merge.
     pub path: String,
     /// For a move, the previous path.
     pub old_path: Option<String>,
@@ -128,7 +128,8 @@ pub enum MergeConflictKind {
     Changed,
     /// The two sides created different files with the same name.
     Added,
-    /// The two sides moved a file to different paths, or the fork moved it to a path that is taken.
+    /// The two sides moved a file to different paths or two directories into each other, or the
+    /// fork moved a file to a path that is taken.
     Renamed,
     /// One side has a file where the other has a directory or a symbolic link.
     Kind,

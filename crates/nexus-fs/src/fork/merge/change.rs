@@ -52,6 +52,13 @@ impl Planner<'_, '_> {
         let Some(ours) = self.find(&change.path, old).await? else {
             return Ok(());
         };
+        if !old.is_dir() && self.record_before(old).await?.links > 1 {
+            // At any other path, the file may be a hard link that the fork has kept.
+            let removed = self.spot_in_before(&change.path, old.ino.0).await?;
+            if removed.is_none_or(|removed| removed.path() != ours.path) {
+                return Ok(());
+            }
+        }
         if ours.record.file_kind() != old.kind {
             self.conflict(MergeConflictKind::Kind, ours.path);
             return Ok(());
@@ -118,7 +125,7 @@ impl Planner<'_, '_> {
         ino: u64,
         theirs: &InodeRecord,
     ) -> Result<()> {
-        if !self.plan.taken.take(&at) {
+        if !self.places.is_made(ino) && !self.plan.taken.take(&at) {
             self.conflict(MergeConflictKind::Kind, at.path());
             return Ok(());
         }
@@ -139,6 +146,17 @@ impl Planner<'_, '_> {
     /// fork.
     pub(super) async fn add_again(&mut self, path: &str, new: &Stat) -> Result<()> {
         let target = self.path_by_name(path);
+        // Whatever has this path before the merge is not in the way in a new directory.
+        if !new.is_dir()
+            && let Some(at) = self.spot_in_theirs(path, new.ino.0).await?
+            && matches!(at.directory.is, DirectoryRef::New(_))
+        {
+            if self.conflict(MergeConflictKind::Removed, target) {
+                let theirs = self.record_theirs(new).await?;
+                self.place_new(path, at, new.ino.0, &theirs).await?;
+            }
+            return Ok(());
+        }
         let place = self.tx.resolve(&target, false).await?;
         let free = match place.end {
             End::Missing(_) => true,

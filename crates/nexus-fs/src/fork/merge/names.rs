@@ -138,7 +138,7 @@ impl Planner<'_, '_> {
         Ok(true)
     }
 
-    /// Records a directory that will be created, so that entries can move into it.
+    /// Records a directory that will be created and takes its name, so that entries can move into it.
     async fn expect_directory(&mut self, change: &TreeChange) -> Result<()> {
         let Some(new) = change.new.as_ref().filter(|new| new.is_dir()) else {
             return Ok(());
@@ -147,7 +147,10 @@ impl Planner<'_, '_> {
         if let Some(spot) = self.spot_in_theirs(&change.path, ino).await?
             && self.is_free(&spot)
         {
-            self.places.made(ino, &spot);
+            match self.plan.taken.take(&spot) {
+                true => self.places.made(ino, &spot),
+                false => self.places.left_out(ino),
+            }
         }
         Ok(())
     }
@@ -161,8 +164,12 @@ impl Planner<'_, '_> {
         let going = || moves.iter().filter(|one| one.goes);
         let mut takers: HashMap<String, &Move<'_>> = HashMap::new();
         let mut stay = Vec::new();
+        let mut taken = self.plan.taken.clone();
         for one in going() {
-            let free = one.to.as_ref().filter(|to| self.is_free(to));
+            let free = one
+                .to
+                .as_ref()
+                .filter(|to| self.is_free(to) && taken.take(to));
             match free {
                 Some(to) if !one.is_there() => takers.extend(to.occupant().zip(Some(one))),
                 _ => stay.push(one),

@@ -47,8 +47,9 @@ impl Location {
 }
 
 /// The names that a merge assigns. Two of them may have the same path, if one is in a directory
-/// that moves away and the other is in the new directory that takes its place.
-#[derive(Default)]
+/// that moves away and the other is in the new directory that takes its place. Each path
+/// maps to the directories in which it is taken, where `None` stands for any directory.
+#[derive(Clone, Default)]
 pub(super) struct TakenNames(HashMap<String, Vec<Option<DirectoryRef>>>);
 
 impl TakenNames {
@@ -86,6 +87,15 @@ impl TargetDirectories {
         self.known.insert(ino, Some(Directory { path, is }));
         self.ancestors
             .insert(ino, self.existing_above(at).to_owned());
+    }
+
+    pub(super) fn is_made(&self, ino: u64) -> bool {
+        self.ancestors.contains_key(&ino)
+    }
+
+    /// Records that a new directory of the fork gets no place in the target.
+    pub(super) fn left_out(&mut self, ino: u64) {
+        self.known.insert(ino, None);
     }
 
     /// Returns the path of the nearest directory above a name that exists before the merge.

@@ -3,10 +3,12 @@
 use nexus_fs::{
     At, MergeChangeKind, MergeConflictKind, MergeOptions, MergeStrategy, UndoOptions, UndoWhat,
 };
+use nexus_kernel::Durability;
 
 use super::Do::{Link, Mkdir, Remove, Rename, Write};
 use super::{Deeds, Found, below, diverged, merge};
-use crate::support::fresh;
+use crate::forks::fork;
+use crate::support::{fresh, put, text};
 
 /// The fork's actions, and the expected result of merging them into an unchanged target.
 const TAKEN: &[(Deeds, &[Found])] = &[
@@ -218,4 +220,60 @@ async fn a_directory_that_is_not_empty_is_not_said_to_go() {
     let expected = ["/t/d/e/y", "/t/d/x"].map(|path| (MergeChangeKind::Removed, path));
     assert_eq!(removed, expected);
     assert!(below(&files, "/t").await.contains_key("d/e/new"));
+}
+
+/// The rename is blocked, so both `d` and `old` of the fork stand for the target's `d`.
+#[tokio::test]
+async fn two_new_directories_that_need_one_name_are_a_conflict() {
+    let (_zone, files) = fresh().await;
+    put(&files, "/t/d/x", "x").await;
+    put(&files, "/t/a", "a").await;
+    fork(&files, "/t", "/f").await;
+    put(&files, "/t/old", "taken").await;
+    for action in [
+        Rename("d", "old"),
+        Write("old/n/deep/f", "1"),
+        Write("d/n/f", "2"),
+        Rename("a", "old/n/a"),
+    ] {
+        action.perform(&files, "/f").await;
+    }
+    assert!(!merge(&files, MergeStrategy::Report).await.applied);
+    assert!(merge(&files, MergeStrategy::Ours).await.applied);
+    assert_eq!(text(&files, "/t/old").await, "taken");
+    assert_eq!(text(&files, "/t/d/n/f").await, "2");
+}
+
+#[tokio::test]
+async fn a_file_that_the_target_removed_can_come_back_in_a_new_directory() {
+    let (_zone, files) = fresh().await;
+    put(&files, "/t/d/x", "x").await;
+    put(&files, "/t/a", "a").await;
+    fork(&files, "/t", "/f").await;
+    Remove("a").perform(&files, "/t").await;
+    for action in [Rename("d", "old"), Mkdir("d"), Rename("a", "d/x")] {
+        action.perform(&files, "/f").await;
+    }
+    assert!(merge(&files, MergeStrategy::Theirs).await.applied);
+    assert_eq!(text(&files, "/t/d/x").await, "a");
+    assert_eq!(text(&files, "/t/old/x").await, "x");
+}
+
+#[tokio::test]
+async fn removing_one_hard_link_leaves_the_other() {
+    for sides in [&["/f"][..], &["/f", "/t"]] {
+        let (_zone, files) = fresh().await;
+        put(&files, "/t/x", "linked").await;
+        files
+            .hard_link("/t/x", "/t/y", Durability::Sync)
+            .await
+            .unwrap();
+        fork(&files, "/t", "/f").await;
+        for side in sides {
+            Remove("x").perform(&files, side).await;
+        }
+        assert!(merge(&files, MergeStrategy::Report).await.applied);
+        assert!(!files.exists("/t/x", At::Latest).await.unwrap());
+        assert_eq!(text(&files, "/t/y").await, "linked");
+    }
 }
