@@ -85,12 +85,13 @@ fn assert_restored(cli: &Cli, import: &str) {
     });
 }
 
-fn wait_for_one_zone_on_disk(home: &Home) {
-    Polling::by_system_call().until("the staged stores to be erased", || {
+/// The staged stores of an import count as a zone.
+fn wait_for_zones_on_disk(home: &Home, count: usize) {
+    Polling::by_system_call().until("the staged stores to be created or erased", || {
         home.data()
             .join("zones")
             .read_dir()
-            .is_ok_and(|all| all.count() == 1)
+            .is_ok_and(|all| all.count() == count)
     });
 }
 
@@ -130,7 +131,7 @@ fn an_import_can_be_cancelled_and_resumes_with_its_own_backup_after_a_kill() {
     let cancelled = id(&bucket.holding_only(&blob, || job(&cli, &restore)));
     assert!(cli.fails(restore.split(' ')).contains(&cancelled));
     cli.ok(["jobs", "cancel", &cancelled]);
-    wait_for_one_zone_on_disk(&home);
+    wait_for_zones_on_disk(&home, 1);
 
     let import = id(&bucket.holding_only(&blob, || job(&cli, &restore)));
     cli.ok(["jobs", "pause", &import]);
@@ -149,7 +150,7 @@ fn an_import_can_be_cancelled_and_resumes_with_its_own_backup_after_a_kill() {
         .wait_for_line("the resumption", WAIT_MAX, |line| {
             line.find("resuming a partial import")
         });
-    wait_for_one_zone_on_disk(&home);
+    wait_for_zones_on_disk(&home, 1);
 }
 
 #[test]
@@ -167,13 +168,13 @@ fn an_upload_that_a_kill_cut_off_is_listed_as_failed() {
         .unwrap();
     let _client =
         Process::start(&mut cli.command("zone restore acme --replace --from archive".split(' ')));
-    Polling::by_process().until("the import to begin", || !listed(&cli).is_empty());
+    wait_for_zones_on_disk(&home, 2);
     node.kill();
 
     let node = home.start();
     let failed = reaches(&node.cli(), &id(&listed(&node.cli())[0]), "failed");
     assert!(failed.to_string().contains("restore` again"), "{failed}");
-    wait_for_one_zone_on_disk(&home);
+    wait_for_zones_on_disk(&home, 1);
 }
 
 /// Kills the leader while a scan and an import are both waiting for their buckets.
