@@ -52,7 +52,7 @@ impl Planner<'_, '_> {
         let Some(ours) = self.find(&change.path, old).await? else {
             return Ok(());
         };
-        if !old.is_dir() && self.record_before(old).await?.links > 1 {
+        if !old.is_dir() && old.links > 1 {
             // At any other path, the file may be a hard link that the fork has kept.
             let removed = self.spot_in_before(&change.path, old.ino.0).await?;
             if removed.is_none_or(|removed| removed.path() != ours.path) {

@@ -226,18 +226,13 @@ async fn a_directory_that_is_not_empty_is_not_said_to_go() {
 #[tokio::test]
 async fn two_new_directories_that_need_one_name_are_a_conflict() {
     let (_zone, files) = fresh().await;
-    put(&files, "/t/d/x", "x").await;
-    put(&files, "/t/a", "a").await;
-    fork(&files, "/t", "/f").await;
-    put(&files, "/t/old", "taken").await;
-    for action in [
+    let theirs = [
         Rename("d", "old"),
         Write("old/n/deep/f", "1"),
         Write("d/n/f", "2"),
         Rename("a", "old/n/a"),
-    ] {
-        action.perform(&files, "/f").await;
-    }
+    ];
+    diverged(&files, &theirs, &[Write("old", "taken")]).await;
     assert!(!merge(&files, MergeStrategy::Report).await.applied);
     assert!(merge(&files, MergeStrategy::Ours).await.applied);
     assert_eq!(text(&files, "/t/old").await, "taken");
