@@ -286,7 +286,7 @@ impl Backups for NodeBackups {
             Ok(probed) => probed.err().as_ref().map(Error::to_string),
             Err(_) => Some(format!(
                 "{} did not answer within {} seconds",
-                storage.contents_store,
+                storage.contents_store(),
                 PROBE_WITHIN.as_secs()
             )),
         };

@@ -105,7 +105,7 @@ impl OpenNode {
             rows: Arc::clone(&self.root.stores.stores.metastore),
             root: RootFacts {
                 origin: self.root.origin().await?.0,
-                bucket: self.others.environment.storage.contents_store.clone(),
+                bucket: self.others.environment.storage.contents_store(),
             },
             listed: Box::new(move || listed.all()),
         };

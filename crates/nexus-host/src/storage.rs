@@ -11,7 +11,7 @@ use nexus_kernel::{Error, Metastore, ObjectStore, Result};
 use nexus_platform::folders::{make_folder, zone_folder};
 use nexus_platform::managed::{self, Opened};
 use nexus_platform::probe;
-use nexus_platform::store_uri::StoreUri;
+use nexus_platform::store_uri::{StoreUri, location_of};
 use nexus_server::ConsistencyCheck;
 use nexus_server::mechanisms::Copies;
 use nexus_service_api::{SystemClock, SystemEntropy};
@@ -105,8 +105,6 @@ pub struct Storage {
     pub bucket: Option<StoreUri>,
     /// The bucket in the node's settings, whether or not the zones are shared.
     pub configured_bucket: Option<StoreUri>,
-    /// The URL of the configured bucket without its secrets, or nothing if there is none.
-    pub contents_store: String,
     /// Set while the root zone does not use that bucket. No other zone moves there before it, so that
     /// one member's setting cannot take a zone out of the others' reach.
     pub is_bucket_on_hold: Arc<AtomicBool>,
@@ -127,6 +125,15 @@ impl Storage {
     /// Returns the bucket's URL in the form that the list of zones records.
     pub(crate) fn bucket_url(&self) -> Option<String> {
         self.bucket.as_ref().map(StoreUri::unmasked)
+    }
+
+    /// Returns the URL of the configured bucket without its secrets, or nothing if there is none.
+    #[must_use]
+    pub fn contents_store(&self) -> String {
+        self.configured_bucket
+            .as_ref()
+            .map(location_of)
+            .unwrap_or_default()
     }
 
     /// Fails if a bucket is configured and cannot be read now. It writes nothing.

@@ -179,7 +179,7 @@ impl ZoneHost for ZoneStores {
         let storage = &self.environment.storage;
         match storage.is_bucket_on_hold.load(Ordering::Relaxed) {
             true => String::new(),
-            false => storage.contents_store.clone(),
+            false => storage.contents_store(),
         }
     }
 
@@ -200,7 +200,7 @@ impl ZoneHost for ZoneStores {
         let storage = &self.environment.storage;
         storage
             .is_bucket_on_hold
-            .store(root.bucket != storage.contents_store, Ordering::Relaxed);
+            .store(root.bucket != storage.contents_store(), Ordering::Relaxed);
         if let Some(records) = &storage.records {
             records.identify(Timestamp(root.origin));
         }

@@ -97,9 +97,9 @@ impl Destination {
 
     /// Keeps a node that encrypts its contents from backing them up unencrypted by mistake.
     pub(super) fn check_states_encryption(&self, storage: &Storage) -> Result<()> {
-        let own = storage.contents_store.parse::<StoreUri>();
+        let own = storage.configured_bucket.as_ref();
         if let Some((uri, _)) = &self.bucket
-            && own.is_ok_and(|own| own.is_encrypted())
+            && own.is_some_and(StoreUri::is_encrypted)
             && uri.split_encryption()?.0 == *uri
         {
             let message = "this node encrypts its bucket, but this backup would be unencrypted; \

@@ -113,7 +113,7 @@ fn profile(config: &Config, environment: &Environment) -> Profile {
         ""
     };
     let derived = [
-        (BUCKET_SETTING, environment.storage.contents_store.clone()),
+        (BUCKET_SETTING, environment.storage.contents_store()),
         ("master_key", master_key.to_owned()),
     ];
     Profile {

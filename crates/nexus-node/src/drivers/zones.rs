@@ -8,7 +8,7 @@ use nexus_host::{CACHE_SHARE, Drivers, OpenStores, SharedZone, Storage};
 use nexus_kernel::{Error, Freshness, Metastore, ObjectStore, Result};
 use nexus_platform::data_folder::DataFolder;
 use nexus_platform::managed::Opened;
-use nexus_platform::store_uri::{StoreUri, location_of, prefix_of};
+use nexus_platform::store_uri::{StoreUri, prefix_of};
 use nexus_services::zones::ListedZone;
 use nexus_store_api::{CacheStore, DerivedStore, Metric, RecordStore};
 
@@ -35,9 +35,6 @@ pub(crate) fn storage(config: &Config) -> Storage {
         disk_reserve_bytes: config.disk_reserve_bytes,
         bucket: super::bucket_of(config).filter(|_| !is_shared).cloned(),
         configured_bucket: super::bucket_of(config).cloned(),
-        contents_store: super::bucket_of(config)
-            .map(location_of)
-            .unwrap_or_default(),
         is_bucket_on_hold: Arc::default(),
         shared: None,
         sites: None,
