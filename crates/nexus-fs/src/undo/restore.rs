@@ -41,7 +41,7 @@ impl Session {
     /// - `NotFound` if the path exists neither at that point nor now, or history does not reach
     ///   back to the point.
     /// - `InvalidArgument` if a selected path is not below `path`.
-    /// - `Conflict` if the parent directory no longer exists, or another has replaced it.
+    /// - `Conflict` if the parent directory no longer exists, has moved, or was replaced.
     /// - `PermissionDenied` if the caller could not make one of the changes directly.
     /// - `LimitExceeded` if the changes do not fit in one commit.
     pub fn restore<'a>(
@@ -62,7 +62,7 @@ impl Session {
                 for seed in &seeds {
                     let above = |other: &String| other != seed && path::is_within(seed, other);
                     let has_directory = seeds.iter().any(above);
-                    comparison.add_seed(seed, has_directory).await?;
+                    comparison.add_seed(path, seed, has_directory).await?;
                 }
                 let comparison = comparison.walk().await?;
                 let work = Work {
@@ -157,9 +157,9 @@ impl<'c> Comparison<'c> {
         }
     }
 
-    /// Adds a path to restore. `has_directory` is true if one of its ancestors is being restored
-    /// too.
-    async fn add_seed(&mut self, path: &str, has_directory: bool) -> Result<()> {
+    /// Adds a path to restore, which is `top` or was selected below it. `has_directory` is true if
+    /// one of its ancestors is being restored too.
+    async fn add_seed(&mut self, top: &str, path: &str, has_directory: bool) -> Result<()> {
         let then = self.session.caller.resolve(&self.then, path, false).await?;
         self.session.caller.permit_at(Action::Read, &then).await?;
         let now = self.session.caller.resolve(&self.now, path, false).await?;
@@ -180,26 +180,8 @@ impl<'c> Comparison<'c> {
             )
             .with("path", path));
         }
-        // The entry would return to its old parent, and so vanish from the path that was asked for.
-        if let (Some((old_name, _)), Some((name, _))) = (&was, &is)
-            && old_name != name
-            && !has_directory
-        {
-            return Err(Error::conflict(
-                "another directory has replaced the parent of this path; restore the parent, or read \
-                 the old content with `nexus cat --at`",
-            )
-            .with("path", path));
-        }
-        if let Some((Some((parent, _)), _)) = &was
-            && !has_directory
-            && DirectoryPaths::now(self.now)
-                .directory(*parent)
-                .await?
-                .found()
-                .is_none()
-        {
-            return Err(directory_gone(path));
+        if !has_directory {
+            self.check_parent((top, path), &then, &now).await?;
         }
         for (name, ino) in [&was, &is].into_iter().flatten() {
             if let Some(name) = name {
@@ -221,6 +203,40 @@ impl<'c> Comparison<'c> {
             self.came(dentry, path).await?;
         }
         Ok(())
+    }
+
+    /// Fails unless an entry that returns to its old parent ends up at the path that was asked for.
+    /// If `top` is a directory, it may have moved as a whole, because a snapshot follows it.
+    async fn check_parent(
+        &self,
+        (top, path): (&str, &str),
+        then: &ResolvedPath<'_>,
+        now: &ResolvedPath<'_>,
+    ) -> Result<()> {
+        let Some((Some(old_name), _)) = found(then) else {
+            return Ok(());
+        };
+        if found(now).is_some_and(|(name, _)| name.as_ref() != Some(&old_name)) {
+            return Err(parent_displaced(path));
+        }
+        let mut directories = DirectoryPaths::now(self.now);
+        let parent = directories.directory(old_name.0).await?;
+        let (parent, _) = parent.found().ok_or_else(|| directory_gone(path))?;
+        let afterwards = path::join(parent, &old_name.1);
+        if afterwards == then.path || path == top && then.kind() == Some(FileKind::Directory) {
+            return Ok(());
+        }
+        if path != top {
+            let top_then = self.session.caller.resolve(&self.then, top, true).await?;
+            let top_now = directories.directory(top_then.found()?.ino).await?;
+            let below_top = top_now
+                .found()
+                .and_then(|(top, _)| afterwards.strip_prefix(top));
+            if below_top == Some(&path[top.len()..]) {
+                return Ok(());
+            }
+        }
+        Err(parent_displaced(path))
     }
 
     fn touch(&mut self, ino: u64) {
@@ -380,6 +396,14 @@ impl<'c> Comparison<'c> {
         }
         Ok(())
     }
+}
+
+fn parent_displaced(path: &str) -> Error {
+    Error::conflict(
+        "a directory above this path has been moved or replaced; restore that directory, or read the \
+         old content with `nexus cat --at`",
+    )
+    .with("path", path)
 }
 
 fn directory_gone(path: &str) -> Error {

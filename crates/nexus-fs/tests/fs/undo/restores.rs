@@ -215,3 +215,31 @@ async fn a_file_is_not_restored_into_a_directory_that_another_has_replaced() {
     world.restore("/w/d", point).await;
     assert_eq!(text(&world.ours, "/w/d/b").await, "2");
 }
+
+#[tokio::test]
+async fn a_file_is_not_restored_at_another_path_because_its_directory_moved() {
+    let world = World::new().await;
+    let point = before(&world).await;
+    rename(&world.ours, "/w/d", "/w/moved").await;
+    put(&world.ours, "/w/moved/b", "edited").await;
+    refused(world.restore_some(point, &["d/b"]).await, Kind::Conflict);
+    let options = RestoreOptions::default();
+    refused(
+        world
+            .ours
+            .restore("/w/d/b", At::Revision(point), options)
+            .await,
+        Kind::Conflict,
+    );
+    assert_eq!(text(&world.ours, "/w/moved/b").await, "edited");
+}
+
+#[tokio::test]
+async fn selected_paths_follow_the_directory_that_they_were_selected_in() {
+    let world = World::new().await;
+    let point = before(&world).await;
+    rename(&world.ours, "/w", "/moved").await;
+    put(&world.ours, "/moved/d/b", "edited").await;
+    world.restore_some(point, &["d/b"]).await.unwrap();
+    assert_eq!(text(&world.ours, "/moved/d/b").await, "2");
+}
