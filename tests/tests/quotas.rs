@@ -92,6 +92,8 @@ fn an_agent_sees_the_quota_of_its_directory_and_cannot_shed_it() {
     let home = Home::new();
     let node = home.start();
     let admin = node.cli();
+    ok(&admin, "mkdir /mine");
+    ok(&admin, "snapshots create /mine empty");
     for directory in ["/mine/work", "/hidden"] {
         ok(&admin, &format!("mkdir -p {directory}"));
         ok(&admin, &format!("quotas set {directory} --bytes 1000"));
@@ -107,5 +109,6 @@ fn an_agent_sees_the_quota_of_its_directory_and_cannot_shed_it() {
     );
     refused(&agent, "rm -r /mine/work", "has a quota");
     refused(&agent, "mv /mine/work /mine/old", "has a quota");
+    refused(&agent, "restore /mine --to empty", "has a quota");
     ok(&admin, "rm -r /mine/work");
 }

@@ -39,6 +39,7 @@ mod rebuild_preview;
 mod removal;
 mod report;
 mod restore;
+mod returning;
 mod rows;
 mod structure;
 mod successors;

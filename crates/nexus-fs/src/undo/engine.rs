@@ -18,6 +18,7 @@ use super::groups::Groups;
 use super::marks::{Marks, write_marks};
 use super::plan::Plan;
 use super::report::{Step, effects, permit, steps};
+use super::returning::permit_returning;
 use super::rows::Rows;
 use super::structure::{Problem, TreeCheck};
 use super::texts::Texts;
@@ -186,7 +187,8 @@ impl Work<'_> {
                 .await?;
             self.ours.check_readable(session).await?;
             let (steps, marks) = self.steps(session, &mut tx, &final_plan.plan).await?;
-            permit(session, &steps).await?;
+            permit(session, &tx, &steps).await?;
+            permit_returning(&tx, &rows, &final_plan.plan, &steps).await?;
             let told = self
                 .conflicts(session, &tx, &rows, &final_plan, &choice)
                 .await?;

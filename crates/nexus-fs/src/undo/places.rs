@@ -143,26 +143,36 @@ impl<'p> DirectoryPaths<'p> {
             let name = name.clone();
             return self.name(&name, ino).await;
         }
+        Ok(self.kept_paths(ino, 1).await?.pop())
+    }
+
+    /// Returns the paths that a file or directory has and keeps, up to [`NAMES`] of them.
+    pub(super) async fn all_paths(&mut self, ino: u64) -> Result<Vec<Found>> {
+        self.kept_paths(ino, NAMES).await
+    }
+
+    async fn kept_paths(&mut self, ino: u64, limit: usize) -> Result<Vec<Found>> {
         let Some(inode) = self.view.inode(ino).await? else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
         if inode.record.is_dir() {
-            return Ok(self.directory(ino).await?.found().cloned());
+            return Ok(Vec::from_iter(self.directory(ino).await?.found().cloned()));
         }
+        let moves = self.plan.and_then(|plan| plan.moves.get(&ino));
         let lost: Vec<Name> = moves.map_or_else(Vec::new, |moves| moves.lost.clone());
         let first = (inode.record.parent, inode.record.name.clone());
         let others = self.other_names(ino).await?;
+        let mut paths = Vec::new();
         for name in [first].into_iter().chain(others) {
             let dentry = self.view.dentry(name.0, &name.1).await?;
-            let is_there = dentry.is_some_and(|(dentry, _)| dentry.ino == ino);
-            if is_there
-                && !lost.contains(&name)
-                && let Some(found) = self.name(&name, ino).await?
-            {
-                return Ok(Some(found));
+            if dentry.is_some_and(|(dentry, _)| dentry.ino == ino) && !lost.contains(&name) {
+                paths.extend(self.name(&name, ino).await?);
+            }
+            if paths.len() == limit {
+                break;
             }
         }
-        Ok(None)
+        Ok(paths)
     }
 
     async fn other_names(&self, ino: u64) -> Result<Vec<Name>> {

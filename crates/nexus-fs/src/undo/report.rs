@@ -147,7 +147,7 @@ async fn permit_tree(session: &Session, step: &Step) -> Result<()> {
 }
 
 /// Checks, for each step, the permissions that making the same change directly would need.
-pub(super) async fn permit(session: &Session, steps: &[Step]) -> Result<()> {
+pub(super) async fn permit(session: &Session, tx: &Tx<'_>, steps: &[Step]) -> Result<()> {
     for step in steps {
         let (path, chain) = &step.at;
         let above = &chain[..chain.len() - 1];
@@ -163,6 +163,9 @@ pub(super) async fn permit(session: &Session, steps: &[Step]) -> Result<()> {
         permit_one(session, action, step.ino, (path, inodes)).await?;
         if let Some((_, (path, chain))) = &step.from {
             permit_one(session, Action::Delete, step.ino, (path, chain)).await?;
+            tx.permit_moving_quota(step.ino, path).await?;
+        } else if step.kind == UndoKind::Remove {
+            tx.permit_moving_quota(step.ino, path).await?;
         }
         if session.caller.follows_inodes() {
             permit_tree(session, step).await?;

@@ -30,17 +30,23 @@ impl Tx<'_> {
     /// Checks that the caller may perform `action` on a resolved path.
     pub async fn permit(&self, action: Action, place: &ResolvedPath<'_>) -> Result<()> {
         self.caller.permit_at(action, place).await?;
-        // A directory that is created in its place would have no quota.
-        if matches!(action, Action::Delete)
-            && let End::Found(entry) = &place.end
-            && entry.is_dir()
-            && !self.tree().quotas_of(entry.ino).is_empty()
-            && !is_permitted(self.caller.administer().await)?
+        match (action, &place.end) {
+            (Action::Delete, End::Found(entry)) if entry.is_dir() => {
+                self.permit_moving_quota(entry.ino, &place.path).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Requires an administrator if an entry that is moved or removed has a quota, because a
+    /// directory that is created in its place would have none.
+    pub async fn permit_moving_quota(&self, ino: u64, path: &str) -> Result<()> {
+        if !self.tree().quotas_of(ino).is_empty() && !is_permitted(self.caller.administer().await)?
         {
             return Err(Error::denied(
                 "only an administrator can remove or move a directory that has a quota; remove its contents instead",
             )
-            .with("path", &place.path));
+            .with("path", path));
         }
         Ok(())
     }

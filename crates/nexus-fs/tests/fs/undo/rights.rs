@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use nexus_fs::{
     At, OnConflict, RestoreOptions, Session, Stores, UndoOptions, UndoWhat, Zone, ZoneConfig,
 };
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_service_api::{Action, Authorizer, Context, Principal, PrincipalKind, Target};
 
 use super::common::{cleared, operation, refused, remove, rename};
@@ -211,4 +211,110 @@ async fn who_may_only_read_makes_a_zone_write_nothing() {
     let before = system.revision().await.unwrap();
     refused(reader.undo(operation(by)).await, Kind::PermissionDenied);
     assert_eq!(system.revision().await.unwrap(), before);
+}
+
+#[tokio::test]
+async fn a_hard_link_comes_back_only_for_a_caller_who_may_change_the_file() {
+    for (removed, is_purged) in [
+        ("/team/d/link", false),
+        ("/team/d", false),
+        ("/team/d", true),
+    ] {
+        let Callers {
+            system,
+            user,
+            stores,
+            ..
+        } = &callers().await;
+        let link = async |path| {
+            system
+                .hard_link("/vault/a", path, Durability::Sync)
+                .await
+                .unwrap()
+        };
+        put(system, "/vault/a", "shared").await;
+        put(system, "/team/d/other", "1").await;
+        link("/team/d/link").await;
+        let point = At::Revision(system.revision().await.unwrap());
+        let removal = remove(user, removed).await;
+        if is_purged {
+            cleared(stores).await;
+        }
+        refused(
+            user.restore("/team", point, RestoreOptions::default())
+                .await,
+            Kind::PermissionDenied,
+        );
+        let error = refused(user.undo(operation(removal)).await, Kind::PermissionDenied);
+        assert!(!error.to_string().contains("vault"), "{error}");
+
+        link("/team/again").await;
+        user.undo(operation(removal)).await.unwrap();
+        assert_eq!(text(user, "/team/d/link").await, "shared");
+    }
+}
+
+#[tokio::test]
+async fn what_was_deleted_in_a_forbidden_place_does_not_come_back_with_its_versions() {
+    for (moved, edited) in [("/team/d/a", "/vault/x"), ("/team/d", "/vault/x/a")] {
+        for removed in ["/vault/x", "/vault"] {
+            let Callers {
+                system,
+                user,
+                stores,
+                ..
+            } = &callers().await;
+            put(system, "/team/d/a", "shared").await;
+            put(system, "/vault/other", "1").await;
+            let point = At::Revision(system.revision().await.unwrap());
+            rename(system, moved, "/vault/x").await;
+            put(system, edited, "secret").await;
+            remove(system, removed).await;
+            cleared(stores).await;
+            refused(
+                user.restore("/team", point, RestoreOptions::default())
+                    .await,
+                Kind::PermissionDenied,
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_last_place_of_a_deleted_entry_includes_later_moves_of_its_ancestors() {
+    for is_purged in [false, true] {
+        let Callers {
+            system,
+            user,
+            stores,
+            ..
+        } = &callers().await;
+        put(system, "/team/d/a", "shared").await;
+        let point = At::Revision(system.revision().await.unwrap());
+        put(system, "/team/e/other", "1").await;
+        rename(system, "/team/d", "/team/e/d").await;
+        rename(system, "/team/e", "/vault").await;
+        put(system, "/vault/d/a", "secret").await;
+        remove(system, "/vault").await;
+        if is_purged {
+            cleared(stores).await;
+        }
+        let restored = user.restore("/team", point, RestoreOptions::default());
+        refused(restored.await, Kind::PermissionDenied);
+    }
+}
+
+#[tokio::test]
+async fn what_was_moved_and_deleted_within_reach_comes_back() {
+    let Callers { user, stores, .. } = &callers().await;
+    put(user, "/team/d/a", "1").await;
+    let point = At::Revision(user.revision().await.unwrap());
+    put(user, "/team/trash/other", "2").await;
+    rename(user, "/team/d", "/team/trash/d").await;
+    remove(user, "/team/trash").await;
+    cleared(stores).await;
+    user.restore("/team", point, RestoreOptions::default())
+        .await
+        .unwrap();
+    assert_eq!(text(user, "/team/d/a").await, "1");
 }
