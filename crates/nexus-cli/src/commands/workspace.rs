@@ -218,12 +218,12 @@ impl Merge {
             durability: self.durability.into(),
         };
         let report = client.merge(&self.fork.to_string(), options).await?;
-        show_merge(app, &report, "--strategy")
+        show_merge(app, &report, ["--strategy ours", "--strategy theirs"])
     }
 }
 
 /// Prints the report, and sets the exit status if conflicts remain.
-pub(super) fn show_merge(app: &mut App, report: &MergeReport, flags: &str) -> Result<()> {
+pub(super) fn show_merge(app: &mut App, report: &MergeReport, flags: [&str; 2]) -> Result<()> {
     if report.conflicts.iter().any(|conflict| !conflict.resolved) {
         app.exit = Exit::Conflict;
     }
@@ -231,8 +231,22 @@ pub(super) fn show_merge(app: &mut App, report: &MergeReport, flags: &str) -> Re
         .show_value(report, |style| whole(report, style, flags))
 }
 
-/// Formats a merge report. `flags` names the options that resolve conflicts, for the hint.
-fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
+/// Says what the two sides did in a kind of conflict.
+fn explanation(kind: &str) -> &'static str {
+    match kind {
+        "removed" => "the fork changed it, but the target removed it or its directory",
+        "changed" => "the fork removed it, but the target changed it",
+        "added" => "both sides created it, with different contents",
+        "renamed" => {
+            "the fork moved it, but the target moved or removed it or its new directory, or uses its new name"
+        }
+        "kind" => "the two sides have different types of file here",
+        _ => "both sides changed it",
+    }
+}
+
+/// Formats a merge report. `ours` and `theirs` are the options that choose a side, for the hint.
+fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2]) -> String {
     let mut lines = Vec::new();
     for change in &report.changes {
         let from = change.old_path.as_deref().map(format::printable);
@@ -241,17 +255,28 @@ fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
         lines.push(format!("{:10}  {path}{from}", change.kind));
     }
     for conflict in &report.conflicts {
-        let decided = if conflict.resolved { " (decided)" } else { "" };
+        let remark = match conflict.resolved {
+            true => "decided",
+            false => explanation(&conflict.kind),
+        };
         let path = style.paint(Paint::Strong, &format::printable(&conflict.path));
-        lines.push(format!("conflict    {path}: {}{decided}", conflict.kind));
+        lines.push(format!("conflict    {path}: {} ({remark})", conflict.kind));
     }
     let into = format::printable(&report.into);
     let stuck = report.conflicts.iter().any(|conflict| !conflict.resolved);
+    let needs_target = report
+        .conflicts
+        .iter()
+        .any(|conflict| !conflict.resolved && matches!(&*conflict.kind, "renamed" | "kind"));
     lines.push(match (report.revision, report.applied) {
         (Some(revision), _) => format!("merged into {into} in r{revision}"),
-        (None, true) => format!("{into} is already up to date"),
+        (None, true) => format!("{into} is already up to date with what changed in the fork after r{}", report.base),
+        (None, false) if needs_target => format!(
+            "nothing was merged; the fork cannot win a conflict of names or file types, so change \
+             one side, or keep the target's side of every conflict with {ours}"
+        ),
         (None, false) if stuck => {
-            format!("nothing was merged; resolve the conflicts with {flags}, or change one side")
+            format!("nothing was merged; resolve the conflicts with {ours} or {theirs}, or change one side")
         }
         (None, false) => "nothing was merged yet: this was a dry run".to_owned(),
     });

@@ -221,7 +221,7 @@ pub(super) async fn merge(app: &mut App, fork: &Fork, options: &KeepOptions) -> 
             },
         )
         .await?;
-    workspace::show_merge(app, &report, "--skip-conflicts or --force")
+    workspace::show_merge(app, &report, ["--skip-conflicts", "--force"])
 }
 
 pub(super) async fn remove(app: &mut App, runs: &Runs, name: &str, fork: &Fork) -> Result<()> {
