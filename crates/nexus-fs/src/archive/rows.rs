@@ -244,6 +244,9 @@ impl ZoneRows {
             b'm' => {
                 let merged: MergedRecord = decode(value)?;
                 self.revision(merged.revision)?;
+                for merge in &merged.recent {
+                    self.revision(merge.base.max(merge.commit))?;
+                }
                 number_then(key).and_then(|(_, target)| number(target).map(drop))
             }
             b'n' => number(key).and_then(|_| workspaces::check_row(value)),

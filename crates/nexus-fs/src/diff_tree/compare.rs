@@ -40,7 +40,7 @@ pub(super) async fn changes(
         if i % LOOK_EVERY == 0 {
             session.caller.check_may_continue()?;
         }
-        rows.extend(row(&sides, pair).await?);
+        rows.extend(row(&sides, pair, in_place).await?);
     }
     if !options.expand {
         fold(&mut rows, &mixed);
@@ -57,7 +57,7 @@ fn order(one: &TreeChange, other: &TreeChange) -> Ordering {
     paths.then_with(|| one.kind.cmp(&other.kind))
 }
 
-async fn row(sides: &[Side<'_>; 2], pair: Pair) -> Result<Option<Row>> {
+async fn row(sides: &[Side<'_>; 2], pair: Pair, in_place: InPlace) -> Result<Option<Row>> {
     let mut inodes = [None, None];
     for side in [OLD, NEW] {
         if let Some(leaf) = &pair.sides[side] {
@@ -68,11 +68,22 @@ async fn row(sides: &[Side<'_>; 2], pair: Pair) -> Result<Option<Row>> {
         [Some(old), Some(new)] => differences(sides, &pair, old, new).await?,
         _ => Differences::default(),
     };
+    let was_linked = inodes[OLD]
+        .as_ref()
+        .is_some_and(|old| !old.record.is_dir() && old.record.links > 1);
     let kind = match &pair.sides {
         [None, _] => TreeChangeKind::Added,
         [_, None] => TreeChangeKind::Removed,
         _ if pair.moved => TreeChangeKind::Renamed,
         _ if differs.any() => TreeChangeKind::Modified,
+        // A merge must separate a hard link that was replaced, even by an identical file.
+        [Some(old), Some(new)]
+            if in_place == InPlace::SameParent
+                && was_linked
+                && old.dentry.ino != new.dentry.ino =>
+        {
+            TreeChangeKind::Modified
+        }
         _ => return Ok(None),
     };
     let mut stats = [None, None];

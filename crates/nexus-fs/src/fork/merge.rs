@@ -7,9 +7,10 @@
 //! The whole merge is one atomic commit.
 
 use nexus_api::MergeResolution;
-use nexus_kernel::{Error, Result, Revision};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_tree::Compiled;
 
+use crate::keys;
 use crate::session::Session;
 use crate::steps::ATTEMPTS_MAX;
 use crate::tx::Tx;
@@ -20,11 +21,14 @@ mod apply;
 mod attributes;
 mod change;
 mod contents;
+mod counterparts;
+mod history;
 mod in_place;
 mod names;
 mod new_entry;
 mod places;
 mod plan;
+mod replacement;
 mod resolutions;
 mod sides;
 mod text;
@@ -161,7 +165,8 @@ impl Session {
     /// changes since the fork was created or last merged into that target. It is one atomic commit:
     /// if the strategy leaves a conflict unresolved, nothing changes.
     ///
-    /// The fork itself is not modified, and it can be merged again after further changes.
+    /// The fork itself is not modified, and it can be merged again after further changes. If the
+    /// latest merge has been undone, its changes are merged again too.
     ///
     /// # Errors
     ///
@@ -189,6 +194,7 @@ impl Session {
             let chosen = resolutions::by_path(resolutions)?;
             let mut texts = contents::Texts::default();
             for attempt in 0..ATTEMPTS_MAX {
+                let started = self.zone.revision_to_read().await?;
                 let mut tx = Tx::begin(&self.caller, attempt);
                 tx.depends_on_path();
                 let (sides, mut plan) = match sides_and_plan(
@@ -203,7 +209,7 @@ impl Session {
                 let mut report = MergeReport {
                     fork: sides.fork_path.clone(),
                     into: sides.target.path.clone(),
-                    base: sides.base,
+                    base: sides.history.base,
                     merged: sides.merged,
                     revision: None,
                     applied: decided && !options.dry_run,
@@ -214,8 +220,11 @@ impl Session {
                 if !report.applied {
                     return Ok(report);
                 }
-                let changes = plan.apply(&mut tx, &sides.target.path).await?;
-                sides.note_merge(&mut tx).await?;
+                let changes = match plan.apply(&mut tx, &sides.target.path).await {
+                    Err(error) if may_be_outdated(&tx, started, &error).await? => continue,
+                    applied => applied?,
+                };
+                sides.note_merge(&mut tx, !changes).await?;
                 if let Some(note) = &self.note {
                     note.stage(&mut tx);
                 }
@@ -232,6 +241,21 @@ impl Session {
     }
 }
 
+/// Returns whether a plan may have failed because a directory was moved or removed after `since`.
+async fn may_be_outdated(tx: &Tx<'_>, since: Revision, error: &Error) -> Result<bool> {
+    let about_paths = [
+        Kind::NotFound,
+        Kind::WrongType,
+        Kind::AlreadyExists,
+        Kind::Conflict,
+    ];
+    if !about_paths.contains(&error.kind()) {
+        return Ok(false);
+    }
+    let topology = tx.view().get(keys::TOPOLOGY).await?;
+    Ok(topology.is_some_and(|row| row.revision > since))
+}
+
 async fn sides_and_plan<'t>(
     session: &Session,
     tx: &mut Tx<'t>,
@@ -241,7 +265,8 @@ async fn sides_and_plan<'t>(
     texts: &mut contents::Texts,
 ) -> Result<(sides::Sides<'t>, plan::Plan)> {
     let sides = sides::Sides::find(tx, fork, options.into.as_deref()).await?;
-    let plan = plan::Plan::make(session, tx, &sides, options, resolutions, texts).await?;
+    let plan = plan::Plan::make(session, tx, &sides, options, resolutions, texts).await;
+    let plan = plan.map_err(|error| sides.history.explain(error))?;
     resolutions::check_current(tx, resolutions, &plan.conflicts).await?;
     Ok((sides, plan))
 }

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_fs::{
-    At, MkdirOptions, MoveOptions, Precondition, RemoveOptions, Session, WriteOptions, Zone,
-    ZoneConfig,
+    At, MergeOptions, MkdirOptions, MoveOptions, Precondition, RemoveOptions, Session,
+    WriteOptions, Zone, ZoneConfig,
 };
 use nexus_kernel::{Durability, Kind, Result};
 use nexus_service_api::{Action, Authorizer, Context, Target};
@@ -283,4 +283,26 @@ async fn a_write_into_a_directory_that_went_meanwhile_makes_it_anew_or_is_refuse
         fixture.end(late).await.unwrap();
         assert_eq!(text(files, path).await, "late");
     }
+}
+
+#[tokio::test]
+async fn a_merge_follows_a_directory_that_moves_while_it_is_applied() {
+    let gate = Arc::new(Gate::of(Action::Create));
+    let zone = Zone::open(memory_stores(), gate.clone(), ZoneConfig::default());
+    let zone = zone.await.unwrap();
+    let files = zone.session(Context::system());
+    put(&files, "/t/d/old", "old").await;
+    crate::forks::fork(&files, "/t", "/f").await;
+    put(&files, "/f/a", "first").await;
+    put(&files, "/f/d/new", "second").await;
+
+    let merger = files.clone();
+    let merging = async move { merger.merge("/f", MergeOptions::default()).await };
+    let merging = gate.begin(merging).await;
+    files
+        .rename("/t/d", "/t/e", MoveOptions::default())
+        .await
+        .unwrap();
+    assert!(gate.end(merging).await.unwrap().applied);
+    assert_eq!(text(&files, "/t/e/new").await, "second");
 }

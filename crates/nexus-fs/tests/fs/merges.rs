@@ -19,6 +19,8 @@ use crate::support::{fresh, memory_stores, open, put, text, tree};
 mod details;
 mod names;
 mod random;
+mod repeated;
+mod replacement;
 
 use Do::{Link, Mkdir, Mode, Remove, Rename, Tag, Write};
 

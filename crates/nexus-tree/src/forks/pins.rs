@@ -14,12 +14,29 @@ use crate::tree::Tree;
 /// The number of rows to read at a time.
 const PAGE: usize = 100;
 
-/// Records the last merge of a fork into a directory.
+/// Records how far a fork has been merged into a directory.
 #[derive(Clone, PartialEq, Message)]
 pub struct MergedRecord {
     /// The revision of the fork that was merged.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
+    /// The latest merges, oldest first. Earlier releases ignore this field and do not write it.
+    #[prost(message, repeated, tag = "2")]
+    pub recent: Vec<PastMerge>,
+}
+
+/// One merge in a [`MergedRecord`].
+#[derive(Clone, PartialEq, Message)]
+pub struct PastMerge {
+    /// The revision of the fork from which the merge counted changes.
+    #[prost(uint64, tag = "1")]
+    pub base: u64,
+    /// The revision of the merge's commit. For the last merge, the row's revision applies instead.
+    #[prost(uint64, tag = "2")]
+    pub commit: u64,
+    /// Whether the merge left the target unchanged.
+    #[prost(bool, tag = "3")]
+    pub is_empty: bool,
 }
 
 #[nexus_macros::declare_send]

@@ -8,12 +8,13 @@ use super::contents::Texts;
 use super::in_place::InPlaceAction;
 use super::names::RemovedDirectory;
 use super::new_entry::NewEntry;
-use super::places::{DirectoryRef, Location, TargetDirectories, by_inode, name_in_fork};
+use super::places::{DirectoryRef, Location, TargetDirectories, name_in_fork, path_in_target};
 use super::plan::Plan;
+use super::replacement::is_backup;
 use super::resolutions::Resolutions;
 use super::sides::Sides;
 use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};
-use crate::diff_tree::TreeChange;
+use crate::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;
 use crate::records::{InodeRecord, unreadable};
 use crate::resolve::End;
@@ -49,16 +50,9 @@ impl Planner<'_, '_> {
         let Some(old) = &change.old else {
             return Ok(());
         };
-        let Some(ours) = self.find(&change.path, old).await? else {
+        let Some(ours) = self.find(change, old).await? else {
             return Ok(());
         };
-        if !old.is_dir() && old.links > 1 {
-            // At any other path, the file may be a hard link that the fork has kept.
-            let removed = self.spot_in_before(&change.path, old.ino.0).await?;
-            if removed.is_none_or(|removed| removed.path() != ours.path) {
-                return Ok(());
-            }
-        }
         if ours.record.file_kind() != old.kind {
             self.conflict(MergeConflictKind::Kind, ours.path);
             return Ok(());
@@ -81,7 +75,7 @@ impl Planner<'_, '_> {
 
     /// Returns whether the target has changed a file's content, attributes or metadata. A move does
     /// not count.
-    async fn is_changed(&self, old: &Stat, ours: &TargetEntry) -> Result<bool> {
+    pub(super) async fn is_changed(&self, old: &Stat, ours: &TargetEntry) -> Result<bool> {
         let facts = |of: &InodeRecord| (of.etag.clone(), of.mode, of.uid, of.gid);
         let before = self.record_before(old).await?;
         if facts(&before) != facts(&ours.record) {
@@ -103,6 +97,9 @@ impl Planner<'_, '_> {
         let theirs = self.record_theirs(new).await?;
         let taken = spot.found.filter(|_| !self.is_free(&spot));
         let Some(taken) = taken else {
+            if self.replace_backed_up(path, new, &spot).await? {
+                return Ok(());
+            }
             return self.place_new(path, spot, new.ino.0, &theirs).await;
         };
         let ours = self.ours(spot.path(), taken.ino).await?;
@@ -184,8 +181,7 @@ impl Planner<'_, '_> {
             return Ok(());
         };
         let path = &change.path;
-        let old_path = change.old_path.as_deref().unwrap_or(path);
-        match self.find(old_path, old).await? {
+        match self.find(change, old).await? {
             Some(ours) => self.take_changes((path, old, new), &ours).await,
             None => self.add_again(path, new).await,
         }
@@ -201,10 +197,22 @@ impl Planner<'_, '_> {
             self.conflict(MergeConflictKind::Kind, ours.path.clone());
             return Ok(());
         }
+        if old.ino != new.ino && !old.is_dir() && old.links.max(ours.record.links) > 1 {
+            return self.replace_link((path, old, new), ours).await;
+        }
         if !self.plan.decided.insert(ours.ino) {
             // The file was already handled under another of its names.
             return Ok(());
         }
+        self.merge_in_place((path, old, new), ours).await
+    }
+
+    /// Plans the changes to the content, attributes and metadata of an entry of the target.
+    pub(super) async fn merge_in_place(
+        &mut self,
+        (path, old, new): (&str, &Stat, &Stat),
+        ours: &TargetEntry,
+    ) -> Result<()> {
         let before = self.record_before(old).await?;
         let theirs = self.record_theirs(new).await?;
         if theirs.etag != before.etag && theirs.etag != ours.record.etag {
@@ -229,31 +237,54 @@ impl Planner<'_, '_> {
         self.plan.conflict(strategy, kind, path)
     }
 
-    /// Finds the target's counterpart of a file or directory in the fork's base. The candidates
-    /// are, in order, the same inode under the same name, that inode at any other path, and
-    /// whatever has the name now.
-    pub(super) async fn find(&mut self, path: &str, old: &Stat) -> Result<Option<TargetEntry>> {
+    /// Finds the entry of the target to which a change of `old` applies. No entry is matched with
+    /// two different inodes of the fork.
+    pub(super) async fn find(
+        &mut self,
+        change: &TreeChange,
+        old: &Stat,
+    ) -> Result<Option<TargetEntry>> {
+        let Some((path, ino)) = self.candidate(change, old).await? else {
+            return Ok(None);
+        };
+        if *self.plan.matched.entry(path.clone()).or_insert(old.ino.0) != old.ino.0 {
+            return Ok(None);
+        }
+        self.ours(path, ino).await.map(Some)
+    }
+
+    /// Chooses between the counterpart of `old`, wherever it is, and whatever has its name now.
+    async fn candidate(
+        &mut self,
+        change: &TreeChange,
+        old: &Stat,
+    ) -> Result<Option<(String, u64)>> {
+        let path = change.old_path.as_deref().unwrap_or(&change.path);
         let spot = self.spot_in_before(path, old.ino.0).await?;
         let counterpart = self.sides.counterpart(old.ino.0).await?;
-        let named = spot.and_then(|spot| Some((spot.path(), spot.found?.ino)));
-        if let Some((path, ino)) = &named
-            && Some(*ino) == counterpart
-        {
-            return self.ours(path.clone(), *ino).await.map(Some);
-        }
-        let moved = by_inode(self.tx, self.sides, old.ino.0).await?;
-        if let Some(moved) = moved
-            && let DirectoryRef::There(ino) = moved.is
-        {
-            return self.ours(moved.path, ino).await.map(Some);
-        }
-        match named {
+        let named = match spot.and_then(|spot| Some((spot.path(), spot.found?.ino))) {
+            Some(named) if Some(named.1) == counterpart => return Ok(Some(named)),
             // An inode that the fork had at another path is matched through that path instead.
-            Some((path, ino)) if !self.sides.has_before(ino).await? => {
-                self.ours(path, ino).await.map(Some)
-            }
-            _ => Ok(None),
+            Some(named) if !self.sides.has_before(named.1).await? => Some(named),
+            _ => None,
+        };
+        // At another path, the counterpart may be a hard link that this change does not concern.
+        let keeps_inode = change.new.as_ref().is_some_and(|new| new.ino == old.ino);
+        if !old.is_dir() && old.links > 1 && (named.is_some() || !keeps_inode) {
+            return Ok(named);
         }
+        let moved = match counterpart {
+            Some(ino) => path_in_target(self.tx, self.sides, ino).await?,
+            None => None,
+        };
+        if let (Some(moved), Some((path, _))) = (&moved, &named)
+            && is_backup(moved, path)
+            && !old.is_dir()
+            && change.kind != TreeChangeKind::Renamed
+        {
+            return Ok(named);
+        }
+        Ok(moved.zip(counterpart).or(named))
     }
 
     async fn ours(&mut self, path: String, ino: u64) -> Result<TargetEntry> {

@@ -1,12 +1,12 @@
-//! The in-place changes of a merge: writing, relinking or removing an entry, and setting its
-//! attributes or metadata.
+//! The in-place changes of a merge: writing, relinking, replacing or removing an entry, and setting
+//! its attributes or metadata.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-use super::new_entry::{Source, applied, write};
+use super::new_entry::{NewEntry, NewEntryKind, Source, applied, write};
 use crate::content::Stored;
 use crate::steps::{Step, put_metadata, set_attributes_of, set_metadata_of};
 use crate::tx::Tx;
@@ -28,11 +28,39 @@ pub(super) enum InPlaceAction {
     /// Changes the target of a symbolic link.
     Relink(String),
     Remove,
+    /// Removes the name, and creates another file or link under it.
+    Replace(Box<NewEntry>),
     SetAttributes(SetAttributes),
     SetMetadata(Vec<(String, Option<Bytes>)>),
 }
 
 impl InPlaceChange {
+    /// Applies the change to an entry that is yet to be created, instead of to the target.
+    pub(super) fn apply_to(self, entry: &mut NewEntry) {
+        match self.act {
+            InPlaceAction::Write { content, source } => {
+                entry.what = NewEntryKind::File { content, source };
+            }
+            InPlaceAction::Relink(target) => entry.what = NewEntryKind::Link(target),
+            InPlaceAction::SetAttributes(set) => {
+                entry.mode = set.mode.unwrap_or(entry.mode);
+                entry.uid = set.uid.unwrap_or(entry.uid);
+                entry.gid = set.gid.unwrap_or(entry.gid);
+            }
+            InPlaceAction::SetMetadata(set) => {
+                for (key, value) in set {
+                    match value {
+                        Some(value) => entry.metadata.insert(key, value),
+                        None => entry.metadata.remove(&key),
+                    };
+                }
+            }
+            InPlaceAction::Remove | InPlaceAction::Replace(_) => {
+                unreachable!("merging the changes of one file does not remove it")
+            }
+        }
+    }
+
     pub(super) async fn apply(self, tx: &mut Tx<'_>) -> Result<()> {
         let path = self.path;
         match self.act {
@@ -42,6 +70,10 @@ impl InPlaceChange {
             }
             InPlaceAction::Relink(target) => relink(tx, path, target).await?,
             InPlaceAction::Remove => remove(tx, path).await?,
+            InPlaceAction::Replace(made) => {
+                remove(tx, path.clone()).await?;
+                made.make(tx, path).await?;
+            }
             InPlaceAction::SetAttributes(set) => {
                 let place = tx.resolve(&path, false).await?;
                 set_attributes_of(tx, &place, &set).await?;

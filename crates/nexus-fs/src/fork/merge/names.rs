@@ -12,6 +12,7 @@ use nexus_kernel::Result;
 use super::apply::{Placement, above};
 use super::change::{Planner, TargetEntry};
 use super::places::Location;
+use super::replacement::is_backup;
 use super::{MergeChange, MergeChangeKind, MergeConflictKind};
 use crate::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;
@@ -32,8 +33,8 @@ struct Move<'c> {
     old: &'c Stat,
     new: &'c Stat,
     ours: TargetEntry,
-    /// Whether the move goes ahead: the target has the entry where the fork had it, and the move
-    /// has not been excluded.
+    /// Whether the move goes ahead: the target has an entry of the same type where the fork had
+    /// it, and the move has not been excluded.
     goes: bool,
     to: Option<Location>,
 }
@@ -86,13 +87,14 @@ impl Planner<'_, '_> {
                 continue;
             };
             let old_path = change.old_path.as_deref().unwrap_or(&change.path);
-            let Some(ours) = self.find(old_path, old).await? else {
+            let Some(ours) = self.find(change, old).await? else {
                 lost.push(change);
                 continue;
             };
             let from = self.spot_in_before(old_path, old.ino.0).await?;
             let stayed = from.is_some_and(|from| from.path() == ours.path);
-            let goes = stayed && !left_out.contains(&change.path);
+            let goes =
+                stayed && ours.record.file_kind() == old.kind && !left_out.contains(&change.path);
             if goes {
                 self.plan.freed.insert(ours.path.clone());
             }
@@ -222,7 +224,11 @@ impl Planner<'_, '_> {
                 self.conflict(MergeConflictKind::Renamed, to.path());
                 continue;
             }
-            let from = one.ours.path;
+            let from = one.ours.path.clone();
+            if is_backup(&to.path(), &from) {
+                let states = (one.old.clone(), one.ours);
+                self.plan.backed_up.insert(from.clone(), states);
+            }
             self.plan.changes.push(MergeChange {
                 kind: MergeChangeKind::Renamed,
                 path: to.path(),

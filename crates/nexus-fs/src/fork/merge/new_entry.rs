@@ -17,14 +17,14 @@ use crate::view::View;
 
 /// A file, link or directory of the fork, with all its attributes and metadata except its times.
 pub(super) struct NewEntry {
-    what: NewEntryKind,
-    mode: u32,
-    uid: u32,
-    gid: u32,
-    metadata: BTreeMap<String, Bytes>,
+    pub what: NewEntryKind,
+    pub mode: u32,
+    pub uid: u32,
+    pub gid: u32,
+    pub metadata: BTreeMap<String, Bytes>,
 }
 
-enum NewEntryKind {
+pub(super) enum NewEntryKind {
     Directory,
     Link(String),
     File {
@@ -41,7 +41,7 @@ pub(super) struct Source {
 }
 
 impl NewEntry {
-    /// Reads the fork's entry at a path.
+    /// Reads the entry at a path.
     pub(super) async fn of(
         view: View<'_>,
         path: &str,

@@ -121,16 +121,25 @@ impl TargetDirectories {
             if let Some(known) = self.known.get(&here) {
                 break known.clone();
             }
-            if let Some(found) = by_inode(tx, sides, here).await? {
-                let found = Some(found);
+            let is_in_base = sides.contains(sides.history.base, here).await?;
+            if is_in_base
+                && let Some(counterpart) = sides.counterpart(here).await?
+                && let Some(path) = path_in_target(tx, sides, counterpart).await?
+            {
+                let is = DirectoryRef::There(counterpart);
+                let found = Some(Directory { path, is });
                 self.known.insert(here, found.clone());
                 break found;
             }
-            let Some(record) = record_in_fork(sides, here).await? else {
+            let fork = match is_in_base {
+                true => sides.before(),
+                false => sides.theirs(),
+            };
+            let Some(inode) = fork.inode(here).await?.filter(|_| here != sides.root()) else {
                 break None;
             };
-            above.push((here, record.1));
-            here = record.0;
+            above.push((here, inode.record.name.clone()));
+            here = inode.record.parent;
         };
         while let Some((ino, name)) = above.pop() {
             found = match found {
@@ -165,22 +174,14 @@ impl TargetDirectories {
     }
 }
 
-/// Returns the target's counterpart of an inode of the fork with its current path, if it is still
-/// inside the target.
-pub(super) async fn by_inode(
-    tx: &mut Tx<'_>,
+/// Returns the current path of an inode, if it is inside the target.
+pub(super) async fn path_in_target(
+    tx: &Tx<'_>,
     sides: &Sides<'_>,
     ino: u64,
-) -> Result<Option<Directory>> {
-    let Some(ino) = sides.counterpart(ino).await? else {
-        return Ok(None);
-    };
-    let Some((path, chain)) = tx.view().path_of(ino).await? else {
-        return Ok(None);
-    };
-    let within = chain.contains(&sides.target.ino);
-    let is = DirectoryRef::There(ino);
-    Ok(within.then_some(Directory { path, is }))
+) -> Result<Option<String>> {
+    let found = tx.view().path_within(ino, sides.target.ino).await?;
+    Ok(found.map(|(path, _)| path))
 }
 
 async fn by_name(tx: &mut Tx<'_>, parent: &Directory, name: &str) -> Result<Option<Directory>> {
@@ -193,21 +194,6 @@ async fn by_name(tx: &mut Tx<'_>, parent: &Directory, name: &str) -> Result<Opti
         path: path::join(&parent.path, name),
         is: DirectoryRef::There(found.ino),
     }))
-}
-
-/// Returns the parent and name of a directory of the fork, from the base if it existed then and
-/// otherwise from the current state.
-async fn record_in_fork(sides: &Sides<'_>, ino: u64) -> Result<Option<(u64, String)>> {
-    if ino == sides.root() {
-        return Ok(None);
-    }
-    for view in [sides.before(), sides.theirs()] {
-        if let Some(inode) = view.inode(ino).await? {
-            let record = &inode.record;
-            return Ok(Some((record.parent, record.name.clone())));
-        }
-    }
-    Ok(None)
 }
 
 /// Returns the parent and name of a file in one state of the fork. Uses `path`, which starts with

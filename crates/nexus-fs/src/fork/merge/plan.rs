@@ -1,12 +1,12 @@
 //! Builds the plan of a merge: the changes to make in the target, and the conflicts.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::{Action, Context};
 
 use super::apply::{Addition, Placement};
-use super::change::Planner;
+use super::change::{Planner, TargetEntry};
 use super::contents::Texts;
 use super::in_place::{InPlaceAction, InPlaceChange};
 use super::names::{RemovedDirectory, of_kind};
@@ -22,7 +22,7 @@ use crate::path;
 use crate::records::{DentryRecord, kind_code};
 use crate::session::Session;
 use crate::tx::Tx;
-use crate::types::FileKind;
+use crate::types::{FileKind, Stat};
 
 /// The planned changes and the conflicts of a merge.
 #[derive(Default)]
@@ -43,6 +43,11 @@ pub(super) struct Plan {
     pub taken: TakenNames,
     /// The files of the target whose content has already been planned.
     pub decided: HashSet<u64>,
+    /// The inode of the fork that each path of the target was matched with.
+    pub matched: HashMap<String, u64>,
+    /// The entries that move to a backup name, as they are in the base and in the target, by their
+    /// paths in the target.
+    pub backed_up: HashMap<String, (Stat, TargetEntry)>,
 }
 
 impl Plan {
@@ -182,7 +187,7 @@ async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeCha
     };
     let place = (&sides.fork_path[..], &sides.fork_chain[..]);
     let options = DiffTreeOptions { expand: true };
-    let revisions = [sides.base, sides.merged];
+    let revisions = [sides.history.base, sides.merged];
     let diff = session
         .diff_directory(place, fork, revisions, options)
         .await?;

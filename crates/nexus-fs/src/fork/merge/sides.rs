@@ -2,15 +2,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use nexus_kernel::{Error, Guard, Kind, Op, Result, Revision};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::Action;
 
-use crate::forks::pins::MergedRecord;
+use super::history::MergeHistory;
 use crate::forks::{Part, part_of};
-use crate::keys;
 use crate::log::MERGE;
-use crate::records;
 use crate::resolve::ResolvedPath;
 use crate::steps::not_a_directory;
 use crate::tx::Tx;
@@ -24,26 +21,22 @@ pub(super) struct Target {
     /// The inodes along the target's path.
     chain: Vec<u64>,
     /// The target's part, if the target is another fork of the same origin.
-    sibling: Option<Arc<Part>>,
+    pub sibling: Option<Arc<Part>>,
 }
 
 pub(super) struct Sides<'a> {
-    part: Arc<Part>,
+    pub part: Arc<Part>,
     pub fork_path: String,
     /// The inodes along the fork's path.
     pub fork_chain: Vec<u64>,
-    /// The two revisions of the fork: the one merged previously, and the one being merged now.
-    pub base: Revision,
+    pub history: MergeHistory,
+    /// The revision of the fork that is being merged.
     pub merged: Revision,
     pub target: Target,
     /// Whether this is a run fork in which, or in whose target, the caller lacks a role somewhere.
     /// Each change is then checked separately.
     pub is_partial: bool,
-    view: View<'a>,
-    /// The key of the row that records how far the fork has been merged, and a guard that the row
-    /// is unchanged.
-    record: Bytes,
-    guard: Guard,
+    pub view: View<'a>,
 }
 
 impl<'a> Sides<'a> {
@@ -61,34 +54,22 @@ impl<'a> Sides<'a> {
             Err(error) if may_be_partial && error.kind() == Kind::PermissionDenied => true,
             permitted => permitted.map(|()| false)?,
         };
-        let record = keys::merged(part.fork(), target.ino);
         let view = tx.view();
-        let row = view.get(&record).await?;
-        let guard = match &row {
-            Some(row) => Guard::RevisionIs(record.clone(), row.revision),
-            None => Guard::Absent(record.clone()),
-        };
-        let base = match row {
-            Some(row) => Revision(records::decode::<MergedRecord>(row.bytes)?.revision),
-            None => part.since,
-        };
         Ok(Self {
             fork_chain: place.chain.to_vec(),
             fork_path: place.path.into_owned(),
-            base,
+            history: MergeHistory::read(view, &part, target.ino).await?,
             merged: tx.tree().revision_to_read().await?,
             target,
             is_partial,
             view,
-            record,
-            guard,
             part,
         })
     }
 
     /// Returns a view of the fork as it was when it was created or last merged.
     pub(super) fn before(&self) -> View<'a> {
-        self.at(self.base)
+        self.at(self.history.base)
     }
 
     /// Returns a view of the fork at the revision being merged.
@@ -96,7 +77,7 @@ impl<'a> Sides<'a> {
         self.at(self.merged)
     }
 
-    fn at(&self, revision: Revision) -> View<'a> {
+    pub(super) fn at(&self, revision: Revision) -> View<'a> {
         View {
             at: Some(revision),
             ..self.view
@@ -107,53 +88,17 @@ impl<'a> Sides<'a> {
         self.part.root()
     }
 
-    /// Returns the target's inode that corresponds to an inode of the fork: its source, or a
-    /// sibling fork's counterpart of that source.
-    pub(super) async fn counterpart(&self, ino: u64) -> Result<Option<u64>> {
-        if ino == self.root() {
-            return Ok(Some(self.target.ino));
-        }
-        let part = self.view.tree.part(part_of(ino)).await?;
-        let Some(part) = part.filter(|part| part.fork() == self.part.fork()) else {
-            return Ok(None);
-        };
-        let source = part.source_of(ino);
-        Ok(match &self.target.sibling {
-            Some(sibling) => sibling.shown(source),
-            None => Some(source),
-        })
-    }
-
-    /// Returns whether an inode of the target is the counterpart of an entry in the fork's base.
-    pub(super) async fn has_before(&self, ino: u64) -> Result<bool> {
-        let source = match &self.target.sibling {
-            Some(_) => match self.view.tree.part(part_of(ino)).await? {
-                Some(part) => part.source_of(ino),
-                None => return Ok(false),
-            },
-            None => ino,
-        };
-        let Some(shown) = self.part.shown(source) else {
-            return Ok(false);
-        };
+    /// Returns whether an inode was in the fork at a revision.
+    pub(super) async fn contains(&self, revision: Revision, ino: u64) -> Result<bool> {
         // A removed directory keeps its inode until it is purged, so look for a path.
-        let path = self.before().path_within(shown, self.root()).await?;
+        let path = self.at(revision).path_within(ino, self.root()).await?;
         Ok(path.is_some())
     }
 
-    /// Records how far the fork has been merged, and pins that state as the base of the next merge.
-    pub(super) async fn note_merge(&self, tx: &mut Tx<'_>) -> Result<()> {
-        let merged = MergedRecord {
-            revision: self.merged.0,
-        };
-        tx.add_guard(self.guard.clone());
-        tx.also(Op::Put(self.record.clone(), records::encode(&merged)));
-        let holder = |revision| keys::merge_pin(revision, self.part.fork(), self.target.ino);
-        if self.base != self.part.since && self.base != self.merged {
-            tx.also(Op::Delete(holder(self.base)));
-        }
-        tx.hold_revision(self.merged, holder(self.merged)).await?;
-        tx.as_operation(MERGE, vec![self.base.0, self.merged.0]);
+    /// Records the commit as a merge, in the operation log and in the fork's history of merges.
+    pub(super) async fn note_merge(&self, tx: &mut Tx<'_>, is_empty: bool) -> Result<()> {
+        self.history.append(tx, self.merged, is_empty).await?;
+        tx.as_operation(MERGE, vec![self.history.base.0, self.merged.0]);
         tx.explain_too_large(
             "the changes are too large to merge in one commit; merge more often, with \
              fewer changes",

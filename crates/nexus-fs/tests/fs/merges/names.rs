@@ -272,3 +272,13 @@ async fn removing_one_hard_link_leaves_the_other() {
         assert_eq!(text(&files, "/t/y").await, "linked");
     }
 }
+
+#[tokio::test]
+async fn renaming_a_file_does_not_move_the_directory_that_replaced_it_in_the_target() {
+    let (_zone, files) = fresh().await;
+    let ours = [Remove("a"), Write("a/inner", "1")];
+    diverged(&files, &[Rename("a", "b")], &ours).await;
+    let before = below(&files, "/t").await;
+    assert!(merge(&files, MergeStrategy::Ours).await.applied);
+    assert_eq!(below(&files, "/t").await, before);
+}

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use nexus_fs::{
     At, FileKind, KeyPresence, ListOptions, MergeConflict, MergeOptions, MergeReport,
-    MergeStrategy, MkdirOptions, MoveOptions, RemoveOptions, Replace, Session, SetAttributes, Zone,
+    MergeStrategy, MkdirOptions, MoveOptions, RemoveOptions, Replace, RestoreOptions, Session,
+    SetAttributes, UndoOptions, UndoWhat, Zone,
 };
 use nexus_kernel::Durability;
 use nexus_testkit::widened;
@@ -73,7 +74,7 @@ async fn deed(files: &Session, random: &mut StdRng, top: &str) -> Option<()> {
     if one == top || other == top {
         return None;
     }
-    match random.random_range(0..14) {
+    match random.random_range(0..17) {
         0 | 12 => _ = files.mkdir(&one, MkdirOptions::default()).await.ok()?,
         1 => {
             let nowhere = format!("nowhere-{}", random.random_range(0..9));
@@ -112,6 +113,11 @@ async fn deed(files: &Session, random: &mut StdRng, top: &str) -> Option<()> {
             let set = files.set_metadata_value(stat.ino, &key, value, must, Durability::Relaxed);
             _ = set.await.ok()?;
         }
+        14 | 15 => {
+            let linked = files.hard_link(&one, &other, Durability::Relaxed);
+            _ = linked.await.ok()?;
+        }
+        16 => save_with_backup(files, &one).await?,
         _ => {
             let there = files.lstat(&one, At::Latest).await;
             if there.is_ok_and(|stat| stat.kind != FileKind::File) {
@@ -122,6 +128,14 @@ async fn deed(files: &Session, random: &mut StdRng, top: &str) -> Option<()> {
             _ = files.write(&one, content.into(), written).await.ok()?;
         }
     }
+    Some(())
+}
+
+async fn save_with_backup(files: &Session, path: &str) -> Option<()> {
+    let backup = format!("{path}~");
+    let renamed = files.rename(path, &backup, MoveOptions::default());
+    renamed.await.ok()?;
+    put(files, path, "saved\n").await;
     Some(())
 }
 
@@ -209,5 +223,53 @@ async fn a_merge_by_the_word_of_the_fork_is_done_or_tells_why_not() {
         assert_eq!(planned.changes, report.changes, "seed {seed}");
         let decided = report.conflicts.iter().all(|conflict| conflict.resolved);
         assert_eq!(report.applied, decided, "seed {seed}");
+    }
+}
+
+#[tokio::test]
+async fn the_target_follows_a_fork_through_restores_and_undone_merges() {
+    for seed in 0..widened(STORIES) {
+        let mut random = StdRng::seed_from_u64(seed);
+        let (_zone, files) = begun(&mut random).await;
+        let mut points = Vec::new();
+        for round in 0..6 {
+            points.push(files.revision().await.unwrap());
+            if random.random_bool(0.4) {
+                let point = At::Revision(*points.choose(&mut random).unwrap());
+                files
+                    .restore("/f", point, RestoreOptions::default())
+                    .await
+                    .unwrap();
+            }
+            deeds(&files, &mut random, "/f").await;
+            let report = merge(&files, MergeStrategy::Report).await;
+            let (target, fork) = (facts(&files, "/t").await, facts(&files, "/f").await);
+            assert_eq!(target, fork, "seed {seed}, {round}: {report:?}");
+            if let Some(merged) = report.revision.filter(|_| random.random_bool(0.3)) {
+                files
+                    .undo(UndoOptions::new(UndoWhat::Operation(merged)))
+                    .await
+                    .unwrap();
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_fork_can_be_merged_repeatedly_while_both_sides_change() {
+    for seed in 0..widened(STORIES) {
+        let mut random = StdRng::seed_from_u64(seed);
+        let (_zone, files) = begun(&mut random).await;
+        for round in 0..4 {
+            deeds(&files, &mut random, "/f").await;
+            deeds(&files, &mut random, "/t").await;
+            let options = MergeOptions {
+                strategy: MergeStrategy::Ours,
+                ..MergeOptions::default()
+            };
+            let report = files.merge("/f", options).await;
+            let is_applied = report.as_ref().is_ok_and(|report| report.applied);
+            assert!(is_applied, "seed {seed}, {round}: {report:?}");
+        }
     }
 }

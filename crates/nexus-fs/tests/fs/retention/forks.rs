@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use nexus_driver_memory::MemoryMetastore;
 use nexus_fs::{
     At, MergeOptions, MoveOptions, NewSnapshot, OpenMode, RemoveOptions, Session, Stores,
+    UndoOptions, UndoWhat,
 };
 use nexus_kernel::{Durability, Error, Kind, Op, Result, Txn};
 use nexus_testkit::metastore::{Call, WatchedMetastore, Watcher};
@@ -391,4 +392,32 @@ async fn a_file_can_be_erased_while_deleted_forks_are_being_collected() {
         assert_eq!(erased.unwrap().contents.len(), 1);
     }
     assert!(kept.problems().await.is_empty());
+}
+
+#[tokio::test]
+async fn a_fork_is_merged_after_retention_has_removed_its_earlier_merges() {
+    let kept = Kept::new().await;
+    kept.keep("/**", Some(HOUR), None).await;
+    kept.write("/a/x", "x").await;
+    fork(&kept.files, "/a", "/b").await;
+    let merge = async || kept.files.merge("/b", MergeOptions::default()).await;
+    let undo = async |revision| {
+        let options = UndoOptions::new(UndoWhat::Operation(revision));
+        kept.files.undo(options).await.unwrap().revisions[0]
+    };
+    for path in ["/b/x", "/b/d/new", "/b/x"] {
+        kept.write(path, "1").await;
+        merge().await.unwrap();
+    }
+    kept.let_go().await;
+    kept.write("/b/d/new", "2").await;
+    let merged = merge().await.unwrap().revision.unwrap();
+    assert_eq!(text(&kept.files, "/a/d/new").await, "2");
+
+    // That merge has released its own base, so it cannot be repeated.
+    let undone = undo(merged).await;
+    let error = merge().await.unwrap_err();
+    assert!(error.fact("undone_merge").is_some(), "{error}");
+    undo(undone).await;
+    assert!(merge().await.unwrap().applied);
 }

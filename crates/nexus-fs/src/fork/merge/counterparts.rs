@@ -1,0 +1,178 @@
+//! Finds the inode of the target that stands for an inode of the fork.
+//!
+//! The number of an inherited inode identifies its counterpart. Any other entry arrived in the
+//! target with an earlier merge, and its counterpart is whatever had its name right after that
+//! merge. This includes an inherited entry that was removed in one merge and restored in another.
+
+use nexus_kernel::{Result, Revision};
+
+use super::history::is_collected;
+use super::sides::Sides;
+use crate::forks::part_of;
+use crate::forks::pins::PastMerge;
+use crate::path;
+use crate::records::{DentryRecord, unreadable};
+
+/// One component of a path below the root of the fork.
+#[derive(Clone)]
+struct Component {
+    parent: u64,
+    name: String,
+    entry: DentryRecord,
+    /// The revision at which the entry got this name.
+    since: Revision,
+}
+
+#[nexus_macros::declare_send]
+impl Sides<'_> {
+    /// Returns the counterpart of an inode in the fork's base. It may no longer exist.
+    pub(super) async fn counterpart(&self, ino: u64) -> Result<Option<u64>> {
+        if self.history.merges.is_empty() || ino == self.root() {
+            return self.inherited(ino).await;
+        }
+        match self.trace(ino).await {
+            Err(error) if is_collected(&error) => self.inherited(ino).await,
+            traced => traced,
+        }
+    }
+
+    /// Returns whether the fork's base has an entry that it inherited from this inode of the target.
+    pub(super) async fn has_before(&self, ino: u64) -> Result<bool> {
+        let source = match &self.target.sibling {
+            Some(_) => match self.view.tree.part(part_of(ino)).await? {
+                Some(part) => part.source_of(ino),
+                None => return Ok(false),
+            },
+            None => ino,
+        };
+        let Some(shown) = self.part.shown(source) else {
+            return Ok(false);
+        };
+        let Some(mut path) = self.path_at(self.history.base, shown).await? else {
+            return Ok(false);
+        };
+        match self.until_arrival(&mut path, &self.history.merges).await {
+            Err(error) if is_collected(&error) => Ok(true),
+            merges => Ok(merges?.is_empty()),
+        }
+    }
+
+    /// Returns the source of an inode, or what a sibling fork has inherited from that source.
+    async fn inherited(&self, ino: u64) -> Result<Option<u64>> {
+        if ino == self.root() {
+            return Ok(Some(self.target.ino));
+        }
+        let part = self.view.tree.part(part_of(ino)).await?;
+        let Some(part) = part.filter(|part| part.fork() == self.part.fork()) else {
+            return Ok(None);
+        };
+        let source = part.source_of(ino);
+        Ok(match &self.target.sibling {
+            Some(sibling) => sibling.shown(source),
+            None => Some(source),
+        })
+    }
+
+    async fn trace(&self, mut ino: u64) -> Result<Option<u64>> {
+        let (mut at, mut merges) = (self.history.base, &self.history.merges[..]);
+        while let Some(mut path) = self.path_at(at, ino).await? {
+            merges = self.until_arrival(&mut path, merges).await?;
+            let ([earlier @ .., arrival], Some(last)) = (merges, path.last().cloned()) else {
+                return self.inherited(ino).await;
+            };
+            if let Some(found) = self.named_on_arrival(path, merges).await?
+                && !self.has_before(found).await?
+            {
+                return Ok(Some(found));
+            }
+            // The entry may have replaced one whose counterpart the target had already moved.
+            (at, merges) = (Revision(arrival.base), earlier);
+            let Some(replaced) = self.same_kind_at(at, last.parent, &last).await? else {
+                break;
+            };
+            if self.contains(Revision(arrival.commit), replaced).await? {
+                break;
+            }
+            ino = replaced;
+        }
+        Ok(None)
+    }
+
+    /// Returns the merges up to the one with which the entry at `path` arrived, and sets `path` to
+    /// its path in that merge. The result is empty if the entry is older than all of `merges`.
+    async fn until_arrival<'m>(
+        &self,
+        path: &mut Vec<Component>,
+        mut merges: &'m [PastMerge],
+    ) -> Result<&'m [PastMerge]> {
+        while let [earlier @ .., merge] = merges {
+            let base = Revision(merge.base);
+            if path.iter().any(|component| component.since > base) {
+                match self.path_at(base, self.inode_at_end(path)).await? {
+                    Some(before) => *path = before,
+                    None => break,
+                }
+            }
+            merges = earlier;
+        }
+        Ok(merges)
+    }
+
+    /// Returns the inode of the target that had an entry's name after the last of `merges`.
+    async fn named_on_arrival(
+        &self,
+        mut path: Vec<Component>,
+        mut merges: &[PastMerge],
+    ) -> Result<Option<u64>> {
+        // Walk up to an inherited directory, then back down in the target.
+        let mut arrivals = Vec::new();
+        while let Some(merge) = merges.last()
+            && let Some(component) = path.pop()
+        {
+            arrivals.push((Revision(merge.commit), component));
+            merges = self.until_arrival(&mut path, merges).await?;
+        }
+        let mut found = self.inherited(self.inode_at_end(&path)).await?;
+        while let (Some(parent), Some((commit, component))) = (found, arrivals.pop()) {
+            found = self.same_kind_at(commit, parent, &component).await?;
+        }
+        Ok(found)
+    }
+
+    /// Returns the inode in a directory that had the name and file type of `like`.
+    async fn same_kind_at(
+        &self,
+        revision: Revision,
+        directory: u64,
+        like: &Component,
+    ) -> Result<Option<u64>> {
+        let found = self.at(revision).dentry(directory, &like.name).await?;
+        Ok(found.and_then(|(found, _)| (found.kind == like.entry.kind).then_some(found.ino)))
+    }
+
+    async fn path_at(&self, revision: Revision, ino: u64) -> Result<Option<Vec<Component>>> {
+        let view = self.at(revision);
+        let Some((path, chain)) = view.path_within(ino, self.root()).await? else {
+            return Ok(None);
+        };
+        let names: Vec<(u64, &str)> = std::iter::zip(chain, path::names(&path))
+            .skip_while(|(parent, _)| *parent != self.root())
+            .collect();
+        let mut components = Vec::with_capacity(names.len());
+        for (parent, name) in names {
+            let found = view.dentry(parent, name).await?;
+            let (entry, since) = found.ok_or_else(|| unreadable("name of an inode"))?;
+            components.push(Component {
+                parent,
+                name: name.to_owned(),
+                entry,
+                since,
+            });
+        }
+        Ok(Some(components))
+    }
+
+    fn inode_at_end(&self, path: &[Component]) -> u64 {
+        path.last().map_or(self.root(), |last| last.entry.ino)
+    }
+}
