@@ -8,9 +8,10 @@ use super::contents::Texts;
 use super::in_place::InPlaceAction;
 use super::names::RemovedDirectory;
 use super::new_entry::NewEntry;
-use super::places::{DirectoryRef, Location, TargetDirectories, name_in_fork, path_in_target};
+use super::places::{
+    DirectoryRef, Location, TargetDirectories, is_backup, name_in_fork, path_in_target,
+};
 use super::plan::Plan;
-use super::replacement::is_backup;
 use super::resolutions::Resolutions;
 use super::sides::Sides;
 use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};

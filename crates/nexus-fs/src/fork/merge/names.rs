@@ -11,8 +11,7 @@ use nexus_kernel::Result;
 
 use super::apply::{Placement, above};
 use super::change::{Planner, TargetEntry};
-use super::places::Location;
-use super::replacement::is_backup;
+use super::places::{Location, is_backup};
 use super::{MergeChange, MergeChangeKind, MergeConflictKind};
 use crate::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;

@@ -11,14 +11,6 @@ use super::new_entry::NewEntry;
 use super::places::Location;
 use crate::types::{FileKind, Stat};
 
-/// What Emacs, `sed -i.bak` and `patch -b` append to the name of the file that they replace.
-const BACKUP_SUFFIXES: [&str; 3] = ["~", ".bak", ".orig"];
-
-pub(super) fn is_backup(backup: &str, original: &str) -> bool {
-    let suffix = backup.strip_prefix(original);
-    suffix.is_some_and(|suffix| BACKUP_SUFFIXES.contains(&suffix))
-}
-
 impl Planner<'_, '_> {
     /// Gives one name of a hard-linked file a new inode, so that its other names are unaffected.
     pub(super) async fn replace_link(
