@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fred::clients::Client;
-use fred::interfaces::{ClientLike, EventInterface, PubsubInterface};
+use fred::interfaces::{ClientLike, EventInterface, FredResult, PubsubInterface};
+use fred::types::{ClusterHash, CustomCommand, Value};
+use fred::util::redis_keyslot;
 use nexus_store_api::{Listeners, MessageStream};
 use tokio::sync::OnceCell;
 use tokio::sync::broadcast::error::RecvError;
@@ -36,8 +38,18 @@ impl Channels {
         self.started.get_or_init(|| self.start()).await;
         let heard = self.listeners.add(&channel);
         // A failed subscription is repeated after the next reconnection.
-        let _ = timeout(self.deadline, self.client.subscribe(channel)).await;
+        let _ = timeout(self.deadline, self.subscribe_confirmed(channel)).await;
         heard
+    }
+
+    /// fred's `subscribe` returns as soon as the command is sent, and discards the confirmation.
+    /// The reply to a later command on the same connection shows that the server has processed it.
+    async fn subscribe_confirmed(&self, channel: String) -> FredResult<()> {
+        self.client.subscribe(channel).await?;
+        // In a cluster, fred sends all subscriptions to the server that has this slot.
+        let slot = redis_keyslot(self.client.id().as_bytes());
+        let ping = CustomCommand::new_static("PING", ClusterHash::Custom(slot), false);
+        self.client.custom(ping, Vec::<Value>::new()).await
     }
 
     /// Connects, and starts a task that delivers messages and subscribes again after each

@@ -113,6 +113,23 @@ async fn a_server_that_hangs_is_not_waited_for() {
     remembers(&store).await;
 }
 
+/// Messages are published on another connection, so they could overtake an unconfirmed subscription.
+#[tokio::test]
+async fn subscribing_waits_until_the_server_has_the_subscription() {
+    let server = RedisServer::start(&[]);
+    let store = open(&server.uri()).await;
+    let _connected = store.subscribe("first").await;
+    server.signal("-STOP");
+    let mut subscribing = store.subscribe("news");
+    let early = tokio::time::timeout(Duration::from_millis(100), &mut subscribing).await;
+    server.signal("-CONT");
+    assert!(early.is_err(), "it returned while the server was stopped");
+    let mut messages = subscribing.await;
+    store.publish("news", "one".into()).await;
+    let message = tokio::time::timeout(Duration::from_secs(30), messages.next()).await;
+    assert_eq!(message.unwrap().unwrap(), "one");
+}
+
 /// A server that is full, or a replica, still answers what it has; what it refuses is counted.
 #[tokio::test]
 async fn a_server_that_refuses_changes_still_answers() {
