@@ -3,6 +3,8 @@
 //! An entry returns with all its versions, and shares its content with its other hard links. The
 //! caller must therefore be allowed to change it where it is now, or else where it was last.
 
+use std::collections::HashMap;
+
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::Action;
 use nexus_service_api::helpers::{is_permitted, none_if};
@@ -12,7 +14,7 @@ use super::apply::is_dir_there;
 use super::places::{DirectoryPaths, Found};
 use super::plan::Plan;
 use super::report::Step;
-use super::rows::Rows;
+use super::rows::{Rows, read_inode};
 use crate::path::DEPTH_MAX;
 use crate::tx::Tx;
 use crate::types::Ino;
@@ -35,15 +37,20 @@ pub(super) async fn permit_returning(
         return Ok(());
     }
     let mut now = DirectoryPaths::now(tx.view());
+    let departures = last_departures(rows);
     for step in returning {
-        let mut places = now.all_paths(step.ino).await?;
-        if places.is_empty() {
-            places.extend(last_place(tx, rows, step, &mut now).await?);
+        match &now.all_paths(step.ino).await?[..] {
+            [] => permit_last_place(tx, rows, step, &mut now).await?,
+            places => permit_any(tx, places, step).await?,
         }
-        permit_any(tx, &places, step).await?;
         if is_dir_there(tx, step.ino).await? == Some(true) {
-            for ino in linked_files_below(tx, plan, step.ino).await? {
-                permit_any(tx, &now.all_paths(ino).await?, step).await?;
+            let left = departures.get(&step.ino).copied().unwrap_or_default();
+            for (ino, is_edited) in linked_files_below(tx, plan, step.ino, left).await? {
+                let places = now.all_paths(ino).await?;
+                // History does not record the name through which a file was edited.
+                if is_edited || !places.is_empty() {
+                    permit_any(tx, &places, step).await?;
+                }
             }
         }
     }
@@ -58,31 +65,30 @@ async fn may_change_everything(tx: &Tx<'_>) -> Result<bool> {
     )
 }
 
-/// Returns the last path of a deleted entry, unless it returns to the same directory.
-async fn last_place(
+/// Checks the last path of a deleted entry, unless it returns to the same directory. Fails if
+/// retention has removed the directories above it.
+async fn permit_last_place(
     tx: &Tx<'_>,
     rows: &Rows,
     step: &Step,
     now: &mut DirectoryPaths<'_>,
-) -> Result<Option<Found>> {
+) -> Result<()> {
     let history = rows.inodes.get(&step.ino);
     let last = history.and_then(|history| history.known().rev().find(|(state, _)| state.links > 0));
     let Some((state, span)) = last.filter(|(state, _)| state.parent != step.parent()) else {
-        return Ok(None);
+        return Ok(());
     };
     let name = (state.parent, state.name.clone());
-    if let Some(found) = now.name(&name, step.ino).await? {
-        return Ok(Some(found));
-    }
-    // The directories above it were deleted too. A purge may have removed one before the entry.
+    let mut place = now.name(&name, step.ino).await?;
+    // If the directories above it were deleted too, a purge may have removed one before the entry.
     let last_moment = span.end.map(|end| Revision(end.0 - 1));
     for at in [last_moment, Some(span.since)] {
-        let recorded = recorded_path(View { at, ..tx.view() }, step.ino).await;
-        if let Some(found) = none_if(Kind::NotFound, recorded)?.flatten() {
-            return Ok(Some(found));
+        if place.is_none() {
+            let recorded = recorded_path(View { at, ..tx.view() }, step.ino).await;
+            place = none_if(Kind::NotFound, recorded)?.flatten();
         }
     }
-    Ok(None)
+    permit_any(tx, place.as_slice(), step).await
 }
 
 /// Returns the path that an inode and its ancestors record, even if they are in a deleted tree.
@@ -100,8 +106,30 @@ async fn recorded_path(view: View<'_>, mut ino: u64) -> Result<Option<Found>> {
     Ok(Some((path, chain)))
 }
 
-/// Returns the files with several names that come back with a directory, without a step of their own.
-async fn linked_files_below(tx: &Tx<'_>, plan: &Plan, top: u64) -> Result<Vec<u64>> {
+/// Returns the last revision at which each inode lost a name.
+fn last_departures(rows: &Rows) -> HashMap<u64, Revision> {
+    let mut departures = HashMap::new();
+    for timeline in rows.names.values() {
+        let mut entry = timeline.before;
+        for &(revision, next) in &timeline.writes {
+            if let Some(entry) = entry {
+                let last = departures.entry(entry.ino).or_insert(revision);
+                *last = revision.max(*last);
+            }
+            entry = next;
+        }
+    }
+    departures
+}
+
+/// Returns the hard-linked files that come back with a directory, without a step of their own, and
+/// whether each was edited after the directory `left`.
+async fn linked_files_below(
+    tx: &Tx<'_>,
+    plan: &Plan,
+    top: u64,
+    left: Revision,
+) -> Result<Vec<(u64, bool)>> {
     let (mut directories, mut linked) = (vec![top], Vec::new());
     while let Some(directory) = directories.pop() {
         let mut pages = tx.view().child_pages(directory, PAGE);
@@ -117,9 +145,17 @@ async fn linked_files_below(tx: &Tx<'_>, plan: &Plan, top: u64) -> Result<Vec<u6
                     false => files.push(child.dentry.ino),
                 }
             }
-            for (ino, inode) in files.iter().zip(tx.view().inodes(&files).await?) {
-                if inode.is_some_and(|inode| inode.record.links > 1) {
-                    linked.push(*ino);
+            // This fills the cache in one call, but does not see the overlay of a dry run.
+            tx.view().inodes(&files).await?;
+            for ino in files {
+                let Some(inode) = tx.view().inode(ino).await? else {
+                    continue;
+                };
+                // A dry run shows purged files with the revisions that they had before the purge.
+                let is_unchanged = inode.revision < left && tx.view().overlay.is_none();
+                let is_edited = !is_unchanged && is_edited_link(tx, ino, left).await?;
+                if is_edited || inode.record.links > 1 {
+                    linked.push((ino, is_edited));
                 }
             }
         }
@@ -127,11 +163,18 @@ async fn linked_files_below(tx: &Tx<'_>, plan: &Plan, top: u64) -> Result<Vec<u6
     Ok(linked)
 }
 
-/// Fails if there are places, and the caller may change none of them. The error names none of them.
+/// Returns whether a file has had several names and several contents since a revision. A gap in
+/// its history counts as another content.
+async fn is_edited_link(tx: &Tx<'_>, ino: u64, since: Revision) -> Result<bool> {
+    let history = read_inode(tx, ino, since, None).await?;
+    let states = Vec::from_iter(history.known().map(|(state, _)| state));
+    let is_incomplete = states.len() < history.states.len();
+    Ok(states.iter().any(|state| state.links > 1)
+        && (is_incomplete || states.windows(2).any(|pair| pair[0].etag != pair[1].etag)))
+}
+
+/// Fails unless the caller may change one of the places. The error names none of them.
 async fn permit_any(tx: &Tx<'_>, places: &[Found], step: &Step) -> Result<()> {
-    if places.is_empty() {
-        return Ok(());
-    }
     for (path, chain) in places {
         if is_permitted(tx.caller.permit(Action::Write, path, chain).await)? {
             return Ok(());
@@ -139,7 +182,8 @@ async fn permit_any(tx: &Tx<'_>, places: &[Found], step: &Step) -> Result<()> {
     }
     Err(Error::denied(
         "this would bring back a file that was moved or linked to a place that you may not \
-         change; select other paths, read the old content with `nexus cat --at`, or ask an administrator",
+         change or that is no longer known; select other paths, read the old content with \
+         `nexus cat --at`, or ask an administrator",
     )
     .with("path", &step.at.0))
 }

@@ -255,6 +255,46 @@ async fn a_hard_link_comes_back_only_for_a_caller_who_may_change_the_file() {
 }
 
 #[tokio::test]
+async fn a_directory_does_not_bring_back_versions_written_through_a_deleted_hard_link() {
+    for (first, second) in [("/vault/a", "/team/d/a"), ("/team/d/a", "/vault/a")] {
+        for (is_edited, is_purged) in [(true, true), (true, false), (false, true), (false, false)] {
+            let Callers {
+                system,
+                user,
+                stores,
+                ..
+            } = &callers().await;
+            for path in ["/vault/other", "/team/d/other", first] {
+                put(system, path, "old").await;
+            }
+            let linked = system.hard_link(first, second, Durability::Sync);
+            linked.await.unwrap();
+            put(user, "/team/d/a", "shared").await;
+            let removal = remove(user, "/team/d").await;
+            if is_purged {
+                cleared(stores).await;
+            }
+            if is_edited {
+                put(system, "/vault/a", "secret").await;
+            }
+            remove(system, "/vault/a").await;
+            let dry_run = UndoOptions {
+                dry_run: true,
+                ..operation(removal)
+            };
+            assert_eq!(user.undo(dry_run).await.is_err(), is_edited);
+            let undone = user.undo(operation(removal)).await;
+            if is_edited {
+                refused(undone, Kind::PermissionDenied);
+            } else {
+                undone.unwrap();
+                assert_eq!(text(user, "/team/d/a").await, "shared");
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn what_was_deleted_in_a_forbidden_place_does_not_come_back_with_its_versions() {
     for (moved, edited) in [("/team/d/a", "/vault/x"), ("/team/d", "/vault/x/a")] {
         for removed in ["/vault/x", "/vault"] {
@@ -317,4 +357,20 @@ async fn what_was_moved_and_deleted_within_reach_comes_back() {
         .await
         .unwrap();
     assert_eq!(text(user, "/team/d/a").await, "1");
+}
+
+#[tokio::test]
+async fn hard_links_that_were_edited_before_their_directory_was_deleted_come_back() {
+    let Callers { user, stores, .. } = &callers().await;
+    put(user, "/team/d/a", "1").await;
+    let linked = user.hard_link("/team/d/a", "/team/d/b", Durability::Sync);
+    linked.await.unwrap();
+    let point = At::Revision(user.revision().await.unwrap());
+    rename(user, "/team/d", "/team/e").await;
+    put(user, "/team/e/a", "2").await;
+    remove(user, "/team/e").await;
+    cleared(stores).await;
+    let restored = user.restore("/team", point, RestoreOptions::default());
+    restored.await.unwrap();
+    assert_eq!(text(user, "/team/d/b").await, "1");
 }
