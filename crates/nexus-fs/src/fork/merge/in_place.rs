@@ -1,14 +1,15 @@
 //! The in-place changes of a merge: writing, relinking, replacing or removing an entry, and setting
 //! its attributes or metadata.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-use super::new_entry::{NewEntry, NewEntryKind, Source, applied, write};
+use super::new_entry::{NewEntry, NewEntryKind, Source, write};
 use crate::content::Stored;
-use crate::steps::{Step, put_metadata, set_attributes_of, set_metadata_of};
+use crate::steps::{Step, set_attributes_of, set_metadata_of};
 use crate::tx::Tx;
 use crate::types::{RemoveOptions, SetAttributes, WriteOptions};
 
@@ -70,10 +71,7 @@ impl InPlaceChange {
             }
             InPlaceAction::Relink(target) => relink(tx, path, target).await?,
             InPlaceAction::Remove => remove(tx, path).await?,
-            InPlaceAction::Replace(made) => {
-                remove(tx, path.clone()).await?;
-                made.make(tx, path).await?;
-            }
+            InPlaceAction::Replace(entry) => replace(tx, path, *entry).await?,
             InPlaceAction::SetAttributes(set) => {
                 let place = tx.resolve(&path, false).await?;
                 set_attributes_of(tx, &place, &set).await?;
@@ -96,23 +94,27 @@ async fn remove(tx: &mut Tx<'_>, path: String) -> Result<()> {
     step.apply(tx).await.map(drop)
 }
 
+async fn replace(tx: &mut Tx<'_>, path: String, entry: NewEntry) -> Result<()> {
+    remove(tx, path.clone()).await?;
+    entry.make(tx, path).await
+}
+
 /// Replaces a symbolic link with a new one that has the same attributes and metadata, because the
 /// target of a link is immutable.
 async fn relink(tx: &mut Tx<'_>, path: String, target: String) -> Result<()> {
     let before = tx.resolve(&path, false).await?.found()?.ino;
-    let mut metadata = Vec::new();
+    let mut metadata = BTreeMap::new();
     for key in tx.metadata_keys(before).await?.clone() {
         let value = tx.metadata(before, &key).await?.cloned();
-        metadata.push((key, value));
+        metadata.extend(value.map(|value| (key, value)));
     }
     let record = tx.inode_mut(before).await?;
-    let (mode, uid, gid) = (record.mode, record.uid, record.gid);
-    remove(tx, path.clone()).await?;
-    let ino = applied(tx, &Step::Symlink { target, path }).await?;
-    let record = tx.inode_mut(ino).await?;
-    (record.mode, record.uid, record.gid) = (mode, uid, gid);
-    for (key, value) in metadata {
-        put_metadata(tx, ino, &key, value).await?;
-    }
-    Ok(())
+    let entry = NewEntry {
+        what: NewEntryKind::Link(target),
+        mode: record.mode,
+        uid: record.uid,
+        gid: record.gid,
+        metadata,
+    };
+    replace(tx, path, entry).await
 }

@@ -131,7 +131,7 @@ pub(super) async fn write(
     Ok(ino)
 }
 
-pub(super) async fn applied(tx: &mut Tx<'_>, step: &Step) -> Result<u64> {
+async fn applied(tx: &mut Tx<'_>, step: &Step) -> Result<u64> {
     let ino = step.apply(tx).await?;
     ino.ok_or_else(|| unreadable("inode of a name"))
 }
