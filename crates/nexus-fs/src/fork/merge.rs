@@ -220,11 +220,17 @@ impl Session {
                 if !report.applied {
                     return Ok(report);
                 }
+                let is_idle = plan.is_idle;
                 let changes = match plan.apply(&mut tx, &sides.target.path).await {
                     Err(error) if may_be_outdated(&tx, started, &error).await? => continue,
                     applied => applied?,
                 };
-                sides.note_merge(&mut tx, !changes).await?;
+                let outcome = match changes {
+                    true => history::Outcome::Changed,
+                    false if is_idle => history::Outcome::Idle,
+                    false => history::Outcome::Empty,
+                };
+                sides.note_merge(&mut tx, outcome).await?;
                 if let Some(note) = &self.note {
                     note.stage(&mut tx);
                 }

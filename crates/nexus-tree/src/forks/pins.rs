@@ -37,6 +37,9 @@ pub struct PastMerge {
     /// Whether the merge left the target unchanged.
     #[prost(bool, tag = "3")]
     pub is_empty: bool,
+    /// Whether the fork had no changes to merge.
+    #[prost(bool, tag = "4")]
+    pub is_idle: bool,
 }
 
 #[nexus_macros::declare_send]

@@ -266,7 +266,7 @@ impl Planner<'_, '_> {
         let named = match spot.and_then(|spot| Some((spot.path(), spot.found?.ino))) {
             Some(named) if Some(named.1) == counterpart => return Ok(Some(named)),
             // An inode that the fork had at another path is matched through that path instead.
-            Some(named) if !self.sides.has_before(named.1).await? => Some(named),
+            Some(named) if !self.sides.is_counterpart(&named.0, named.1).await? => Some(named),
             _ => None,
         };
         // At another path, the counterpart may be a hard link that this change does not concern.

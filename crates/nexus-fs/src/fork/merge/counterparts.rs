@@ -36,24 +36,64 @@ impl Sides<'_> {
         }
     }
 
-    /// Returns whether the fork's base has an entry that it inherited from this inode of the target.
-    pub(super) async fn has_before(&self, ino: u64) -> Result<bool> {
+    /// Returns whether the target's inode at `path` is the counterpart of an entry in the fork's base.
+    pub(super) async fn is_counterpart(&self, path: &str, ino: u64) -> Result<bool> {
+        if self.heir(ino).await?.is_some() {
+            return Ok(true);
+        }
+        match self.was_merged_at_other_path(path, ino).await {
+            Err(error) if is_collected(&error) => Ok(false),
+            found => found,
+        }
+    }
+
+    /// Returns whether an earlier merge made an inode a counterpart while it had another path.
+    async fn was_merged_at_other_path(&self, path: &str, ino: u64) -> Result<bool> {
+        for merge in self.history.merges.iter().rev() {
+            let view = self.at(Revision(merge.commit));
+            let Some((then, chain)) = view.path_within(ino, self.target.ino).await? else {
+                break;
+            };
+            if then == path {
+                continue;
+            }
+            // Follow that path in the fork. The target may have moved the inherited directories.
+            let mut found = None;
+            for (directory, name) in names_below(self.target.ino, &then, chain) {
+                if let Some(parent) = self.heir(directory).await?.or(found) {
+                    found = view.dentry(parent, name).await?.map(|(entry, _)| entry.ino);
+                }
+            }
+            if let Some(found) = found
+                && self.counterpart(found).await? == Some(ino)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the entry of the fork's base that was inherited from this inode of the target.
+    async fn heir(&self, ino: u64) -> Result<Option<u64>> {
+        if ino == self.target.ino {
+            return Ok(Some(self.root()));
+        }
         let source = match &self.target.sibling {
             Some(_) => match self.view.tree.part(part_of(ino)).await? {
                 Some(part) => part.source_of(ino),
-                None => return Ok(false),
+                None => return Ok(None),
             },
             None => ino,
         };
         let Some(shown) = self.part.shown(source) else {
-            return Ok(false);
+            return Ok(None);
         };
         let Some(mut path) = self.path_at(self.history.base, shown).await? else {
-            return Ok(false);
+            return Ok(None);
         };
         match self.until_arrival(&mut path, &self.history.merges).await {
-            Err(error) if is_collected(&error) => Ok(true),
-            merges => Ok(merges?.is_empty()),
+            Err(error) if is_collected(&error) => Ok(Some(shown)),
+            merges => Ok(merges?.is_empty().then_some(shown)),
         }
     }
 
@@ -81,7 +121,7 @@ impl Sides<'_> {
                 return self.inherited(ino).await;
             };
             if let Some(found) = self.named_on_arrival(path, merges).await?
-                && !self.has_before(found).await?
+                && self.heir(found).await?.is_none()
             {
                 return Ok(Some(found));
             }
@@ -155,9 +195,7 @@ impl Sides<'_> {
         let Some((path, chain)) = view.path_within(ino, self.root()).await? else {
             return Ok(None);
         };
-        let names: Vec<(u64, &str)> = std::iter::zip(chain, path::names(&path))
-            .skip_while(|(parent, _)| *parent != self.root())
-            .collect();
+        let names = names_below(self.root(), &path, chain);
         let mut components = Vec::with_capacity(names.len());
         for (parent, name) in names {
             let found = view.dentry(parent, name).await?;
@@ -175,4 +213,11 @@ impl Sides<'_> {
     fn inode_at_end(&self, path: &[Component]) -> u64 {
         path.last().map_or(self.root(), |last| last.entry.ino)
     }
+}
+
+/// Returns the names of a path below the directory `top`, each with its parent.
+fn names_below(top: u64, path: &str, chain: Vec<u64>) -> Vec<(u64, &str)> {
+    std::iter::zip(chain, path::names(path))
+        .skip_while(|(parent, _)| *parent != top)
+        .collect()
 }

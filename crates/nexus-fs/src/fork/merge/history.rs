@@ -13,6 +13,15 @@ use crate::view::View;
 /// The number of merges that are remembered for each fork and target.
 const MERGES_MAX: usize = 100;
 
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Outcome {
+    /// The fork had no changes.
+    Idle,
+    /// The fork had changes, but they left the target as it was.
+    Empty,
+    Changed,
+}
+
 pub(super) struct MergeHistory {
     fork: u64,
     target: u64,
@@ -83,15 +92,17 @@ impl MergeHistory {
         &self,
         tx: &mut Tx<'_>,
         merged: Revision,
-        is_empty: bool,
+        outcome: Outcome,
     ) -> Result<()> {
         let mut recent = self.merges.clone();
-        // Consecutive empty merges count as one, so that polling does not displace the others.
-        if !(is_empty && recent.last().is_some_and(|last| last.is_empty)) {
+        let is_idle = outcome == Outcome::Idle;
+        // Consecutive idle merges count as one, so that polling does not displace the others.
+        if !(is_idle && recent.last().is_some_and(|last| last.is_idle)) {
             recent.push(PastMerge {
                 base: self.base.0,
                 commit: 0,
-                is_empty,
+                is_empty: outcome != Outcome::Changed,
+                is_idle,
             });
         }
         recent.drain(..recent.len().saturating_sub(MERGES_MAX));

@@ -27,6 +27,8 @@ use crate::types::{FileKind, Stat};
 /// The planned changes and the conflicts of a merge.
 #[derive(Default)]
 pub(super) struct Plan {
+    /// Whether the fork has no changes to merge.
+    pub is_idle: bool,
     /// In-place changes and removals of files.
     pub in_place_changes: Vec<InPlaceChange>,
     pub placements: Vec<Placement>,
@@ -79,6 +81,7 @@ impl Plan {
             planner.tx.caller.check_may_continue()?;
             planner.modified(change).await?;
         }
+        planner.plan.is_idle = differences.is_empty();
         let Planner { tx, plan, .. } = planner;
         if sides.is_partial {
             let system = Session::new(&session.zone, Context::system());

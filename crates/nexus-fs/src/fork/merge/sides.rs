@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::Action;
 
-use super::history::MergeHistory;
+use super::history::{MergeHistory, Outcome};
 use crate::forks::{Part, part_of};
 use crate::log::MERGE;
 use crate::resolve::ResolvedPath;
@@ -96,8 +96,8 @@ impl<'a> Sides<'a> {
     }
 
     /// Records the commit as a merge, in the operation log and in the fork's history of merges.
-    pub(super) async fn note_merge(&self, tx: &mut Tx<'_>, is_empty: bool) -> Result<()> {
-        self.history.append(tx, self.merged, is_empty).await?;
+    pub(super) async fn note_merge(&self, tx: &mut Tx<'_>, outcome: Outcome) -> Result<()> {
+        self.history.append(tx, self.merged, outcome).await?;
         tx.as_operation(MERGE, vec![self.history.base.0, self.merged.0]);
         tx.explain_too_large(
             "the changes are too large to merge in one commit; merge more often, with \

@@ -78,6 +78,32 @@ async fn an_entry_that_a_merge_added_is_followed_when_the_target_moves_it() {
     }
 }
 
+#[tokio::test]
+async fn an_added_file_that_the_target_moved_over_another_is_not_mistaken_for_it() {
+    let (_zone, files) = fresh().await;
+    diverged(&files, &[], &[Rename("d", "moved")]).await;
+    merge_after(&files, &[Write("d/n/p", "same"), Write("d/n/q", "same")]).await;
+    Rename("moved/n/q", "moved/n/p").perform(&files, "/t").await;
+    merge_after(&files, &[Write("unrelated", "u")]).await;
+    merge_after(&files, &[Remove("d/n/p")]).await;
+    assert_eq!(text(&files, "/t/moved/n/p").await, "same");
+    merge_after(&files, &[Write("d/n/q", "edited")]).await;
+    assert_eq!(text(&files, "/t/moved/n/p").await, "edited");
+}
+
+#[tokio::test]
+async fn a_file_that_both_sides_added_is_followed_through_empty_merges() {
+    let (_zone, files) = fresh().await;
+    diverged(&files, &[Write("p", "same")], &[Write("p", "same")]).await;
+    assert_eq!(merge_after(&files, &[]).await, None);
+    Rename("p", "q").perform(&files, "/t").await;
+    Write("p", "other").perform(&files, "/t").await;
+    assert_eq!(merge_after(&files, &[]).await, None);
+    merge_after(&files, &[Write("p", "edited")]).await;
+    assert_eq!(text(&files, "/t/q").await, "edited");
+    assert_eq!(text(&files, "/t/p").await, "other");
+}
+
 /// The target's original `d` ends up as `c`, and no longer stands for the fork's original `d`.
 #[tokio::test]
 async fn a_directory_that_is_restored_in_the_fork_gets_a_new_counterpart() {
