@@ -179,9 +179,10 @@ impl<'a> View<'a> {
         Ok(found)
     }
 
-    /// Returns several inodes, in order. A view of the latest state needs at most one batch read.
+    /// Returns several inodes, in order. A view of the latest state without an overlay needs at
+    /// most one batch read.
     pub async fn inodes(&self, inos: &[u64]) -> Result<Vec<Option<Arc<CachedInode>>>> {
-        if self.at.is_some() {
+        if self.at.is_some() || self.overlay.is_some() {
             let mut found = Vec::with_capacity(inos.len());
             for ino in inos {
                 found.push(self.inode(*ino).await?);
@@ -189,7 +190,8 @@ impl<'a> View<'a> {
             return Ok(found);
         }
         let cache = &self.tree.cache;
-        let mut found: Vec<_> = inos.iter().map(|ino| cache.inode(*ino)).collect();
+        let cached = |ino: &u64| cache.inode(*ino).filter(|_| !self.fresh);
+        let mut found: Vec<_> = inos.iter().map(cached).collect();
         let missing: Vec<usize> = (0..inos.len()).filter(|i| found[*i].is_none()).collect();
         if missing.is_empty() {
             return Ok(found);

@@ -14,7 +14,7 @@ use super::apply::is_dir_there;
 use super::places::{DirectoryPaths, Found};
 use super::plan::Plan;
 use super::report::Step;
-use super::rows::{Rows, read_inode};
+use super::rows::{Rows, before, read_inode};
 use crate::path::DEPTH_MAX;
 use crate::tx::Tx;
 use crate::types::Ino;
@@ -81,8 +81,7 @@ async fn permit_last_place(
     let name = (state.parent, state.name.clone());
     let mut place = now.name(&name, step.ino).await?;
     // If the directories above it were deleted too, a purge may have removed one before the entry.
-    let last_moment = span.end.map(|end| Revision(end.0 - 1));
-    for at in [last_moment, Some(span.since)] {
+    for at in [span.end.map(before), Some(span.since)] {
         if place.is_none() {
             let recorded = recorded_path(View { at, ..tx.view() }, step.ino).await;
             place = none_if(Kind::NotFound, recorded)?.flatten();
@@ -145,10 +144,9 @@ async fn linked_files_below(
                     false => files.push(child.dentry.ino),
                 }
             }
-            // This fills the cache in one call, but does not see the overlay of a dry run.
-            tx.view().inodes(&files).await?;
-            for ino in files {
-                let Some(inode) = tx.view().inode(ino).await? else {
+            let inodes = tx.view().inodes(&files).await?;
+            for (ino, inode) in files.into_iter().zip(inodes) {
+                let Some(inode) = inode else {
                     continue;
                 };
                 // A dry run shows purged files with the revisions that they had before the purge.
