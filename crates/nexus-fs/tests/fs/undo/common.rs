@@ -1,15 +1,19 @@
 //! Helpers that the undo tests share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use nexus_fs::{
-    At, FileKind, ListOptions, MoveOptions, OnConflict, RemoveOptions, Session, SetAttributes,
-    Stores, UndoEffect, UndoKind, UndoOptions, UndoReport, UndoWhat, Zone, ZoneConfig,
+    At, FileKind, ListOptions, MoveOptions, NewSnapshot, OnConflict, RemoveOptions,
+    RetentionLimits, Session, SetAttributes, Stores, UndoEffect, UndoKind, UndoOptions, UndoReport,
+    UndoWhat, Zone, ZoneConfig,
 };
-use nexus_kernel::{Durability, Error, Freshness, KeyRange, Kind, Result, Revision, Scan};
-use nexus_service_api::Context;
+use nexus_kernel::{
+    Durability, Error, Freshness, KeyRange, Kind, Result, Revision, Scan, Timestamp,
+};
+use nexus_service_api::{Clock, Context, SystemClock};
 use nexus_test_model::rows;
 
 use crate::support::{memory_stores, open_with};
@@ -225,4 +229,24 @@ pub(crate) fn refused<T: std::fmt::Debug>(result: Result<T>, kind: Kind) -> Erro
     let error = result.unwrap_err();
     assert_eq!(error.kind(), kind, "{error:?}");
     error
+}
+
+/// Collects everything but the current state of the matching files, as if an hour had passed.
+pub(crate) async fn keep_nothing(files: &Session, pattern: &str) {
+    let limits = RetentionLimits {
+        max_age: Some(Duration::from_secs(60)),
+        max_versions: None,
+    };
+    files.set_retention(pattern, limits).await.unwrap();
+    let later = Timestamp(SystemClock.now().0 + 3_600_000_000_000);
+    let report = files.compact(later, false).await.unwrap();
+    assert!(report.rows > 0, "{report:?}");
+}
+
+pub(crate) async fn snapshot(files: &Session, path: &str, name: &str) {
+    let new = NewSnapshot {
+        name: Some(name.to_owned()),
+        ..NewSnapshot::default()
+    };
+    files.create_snapshot(path, new).await.unwrap();
 }

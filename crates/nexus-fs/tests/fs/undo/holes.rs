@@ -5,13 +5,16 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use nexus_fs::{
-    At, NewSnapshot, OnConflict, RestoreOptions, RetentionLimits, Session, UndoConflict, UndoKind,
-    UndoOptions, UndoReport, UndoWhat, ZoneConfig,
+    At, OnConflict, RestoreOptions, RetentionLimits, Session, UndoConflict, UndoKind, UndoOptions,
+    UndoReport, UndoWhat, ZoneConfig,
 };
 use nexus_kernel::{Kind, Revision, Timestamp};
 use nexus_service_api::{Clock, SystemClock};
 
-use super::common::{World, effect, everything, label, of, operation, refused, remove, rename};
+use super::common::{
+    World, effect, everything, keep_nothing, label, of, operation, refused, remove, rename,
+    snapshot,
+};
 use crate::support::{memory_stores, put, text};
 
 /// Returns a zone that stores no content inline, so every content has a reference count.
@@ -32,26 +35,6 @@ async fn keep_versions(files: &Session, pattern: &str, versions: u64) {
     files.set_retention(pattern, limits).await.unwrap();
     let report = files.compact(SystemClock.now(), false).await.unwrap();
     assert!(report.rows > 0, "{report:?}");
-}
-
-/// Collects everything but the current state of the matching files, as if an hour had passed.
-async fn keep_nothing(files: &Session, pattern: &str) {
-    let limits = RetentionLimits {
-        max_age: Some(Duration::from_secs(60)),
-        max_versions: None,
-    };
-    files.set_retention(pattern, limits).await.unwrap();
-    let later = Timestamp(SystemClock.now().0 + 3_600_000_000_000);
-    let report = files.compact(later, false).await.unwrap();
-    assert!(report.rows > 0, "{report:?}");
-}
-
-async fn snapshot(files: &Session, name: &str) {
-    let new = NewSnapshot {
-        name: Some(name.to_owned()),
-        ..NewSnapshot::default()
-    };
-    files.create_snapshot("/", new).await.unwrap();
 }
 
 async fn undo_with(world: &World, on_conflict: OnConflict) -> UndoReport {
@@ -81,7 +64,7 @@ async fn a_snapshot_is_restored_over_holes() {
         label(&world.others, file, "key", Some("before")).await;
     }
     let was = everything(&world.others).await;
-    snapshot(&world.others, "s").await;
+    snapshot(&world.others, "/", "s").await;
     for round in 0..5 {
         for file in ["/w/f", "/w/d/g", "/w/gone"] {
             put(&world.others, file, &format!("after {round}")).await;
@@ -200,12 +183,12 @@ async fn a_hole_above_what_a_file_was_is_as_any_write() {
     let world = world().await;
     put(&world.others, "/ours", "before").await;
     put(&world.others, "/theirs", "before").await;
-    snapshot(&world.others, "s").await;
+    snapshot(&world.others, "/", "s").await;
     for content in ["1", "2", "3"] {
         put(&world.ours, "/ours", content).await;
     }
     put(&world.ours, "/theirs", "1").await;
-    snapshot(&world.others, "t").await;
+    snapshot(&world.others, "/", "t").await;
     put(&world.others, "/theirs", "2").await;
     let by = world.others.revision().await.unwrap();
     put(&world.others, "/theirs", "3").await;

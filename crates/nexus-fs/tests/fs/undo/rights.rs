@@ -9,7 +9,7 @@ use nexus_fs::{
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_service_api::{Action, Authorizer, Context, Principal, PrincipalKind, Target};
 
-use super::common::{cleared, operation, refused, remove, rename};
+use super::common::{cleared, keep_nothing, operation, refused, remove, rename, snapshot};
 use crate::support::{memory_stores, put, text};
 
 /// Users may do anything at and below `/team`; agents may read there.
@@ -341,6 +341,45 @@ async fn the_last_place_of_a_deleted_entry_includes_later_moves_of_its_ancestors
         }
         let restored = user.restore("/team", point, RestoreOptions::default());
         refused(restored.await, Kind::PermissionDenied);
+    }
+}
+
+#[tokio::test]
+async fn only_an_administrator_restores_an_entry_whose_last_place_is_unknown() {
+    for is_collected in [false, true] {
+        let Callers {
+            system,
+            user,
+            stores,
+            ..
+        } = &callers().await;
+        put(user, "/team/a", "1").await;
+        snapshot(user, "/team", "start").await;
+        put(user, "/team/first/other", "2").await;
+        rename(user, "/team/a", "/team/first/a").await;
+        rename(user, "/team/first", "/team/second").await;
+        // This keeps the file's last state, but neither the first nor the last of its directory.
+        snapshot(user, "/team", "middle").await;
+        rename(user, "/team/second", "/team/last").await;
+        remove(user, "/team/last").await;
+        cleared(stores).await;
+        put(user, "/team/later", "3").await;
+
+        let restore = async |caller: &Session| {
+            let start = At::Snapshot("start".into());
+            caller
+                .restore("/team", start, RestoreOptions::default())
+                .await
+        };
+        if is_collected {
+            keep_nothing(system, "/**").await;
+            let error = refused(restore(user).await, Kind::PermissionDenied);
+            assert!(error.to_string().contains("no longer known"), "{error}");
+            restore(system).await.unwrap();
+        } else {
+            restore(user).await.unwrap();
+        }
+        assert_eq!(text(user, "/team/a").await, "1");
     }
 }
 
