@@ -180,8 +180,8 @@ async fn permit_any(tx: &Tx<'_>, places: &[Found], step: &Step) -> Result<()> {
     }
     Err(Error::denied(
         "this would bring back a file that was moved or linked to a place that you may not \
-         change or that is no longer known; select other paths, read the old content with \
-         `nexus cat --at`, or ask an administrator",
+         change or that is no longer known; copy the old content to a local folder with \
+         `nexus cp -r --at`, or ask an administrator",
     )
     .with("path", &step.at.0))
 }
