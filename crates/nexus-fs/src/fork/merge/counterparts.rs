@@ -3,10 +3,12 @@
 //! The number of an inherited inode identifies its counterpart. Any other entry arrived in the
 //! target with an earlier merge, and its counterpart is whatever had its name right after that
 //! merge. This includes an inherited entry that was removed in one merge and restored in another.
+//! An entry that replaced another one in the fork takes over its counterpart, even a moved one.
 
 use nexus_kernel::{Result, Revision};
 
 use super::history::is_collected;
+use super::places::is_backup;
 use super::sides::Sides;
 use crate::forks::part_of;
 use crate::forks::pins::PastMerge;
@@ -16,11 +18,20 @@ use crate::records::{DentryRecord, unreadable};
 /// One component of a path below the root of the fork.
 #[derive(Clone)]
 struct Component {
-    parent: u64,
     name: String,
     entry: DentryRecord,
     /// The revision at which the entry got this name.
     since: Revision,
+}
+
+/// An earlier merge of an entry that had replaced another one in the fork.
+struct Replacement {
+    commit: Revision,
+    /// The directory of the target that stood for the entry's parent.
+    directory: Option<u64>,
+    name: String,
+    /// The inode that had this name in `directory` after the merge.
+    named: Option<u64>,
 }
 
 #[nexus_macros::declare_send]
@@ -113,29 +124,109 @@ impl Sides<'_> {
         })
     }
 
-    async fn trace(&self, mut ino: u64) -> Result<Option<u64>> {
+    async fn trace(&self, ino: u64) -> Result<Option<u64>> {
+        let mut replacements = Vec::new();
+        let mut found = match self.trace_back(ino, &mut replacements).await {
+            Err(error) if is_collected(&error) && !replacements.is_empty() => None,
+            oldest => oldest?,
+        };
+        for replacement in replacements.iter().rev() {
+            let successor = match found {
+                Some(previous) => match self.successor(replacement, previous).await {
+                    Err(error) if is_collected(&error) => None,
+                    successor => successor?,
+                },
+                None => None,
+            };
+            found = successor.or(replacement.named).or(found);
+        }
+        Ok(found)
+    }
+
+    /// Goes back through the entries that `ino` has replaced until it finds one whose counterpart is
+    /// clear, and returns that counterpart. Lists the merges on the way, newest first.
+    async fn trace_back(
+        &self,
+        mut ino: u64,
+        replacements: &mut Vec<Replacement>,
+    ) -> Result<Option<u64>> {
         let (mut at, mut merges) = (self.history.base, &self.history.merges[..]);
         while let Some(mut path) = self.path_at(at, ino).await? {
             merges = self.until_arrival(&mut path, merges).await?;
-            let ([earlier @ .., arrival], Some(last)) = (merges, path.last().cloned()) else {
+            let ([earlier @ .., arrival], [above @ .., last]) = (merges, &path[..]) else {
                 return self.inherited(ino).await;
             };
-            if let Some(found) = self.named_on_arrival(path, merges).await?
+            let commit = Revision(arrival.commit);
+            let directory = self.directory_on_arrival(above.to_vec(), merges).await?;
+            let mut named = None;
+            if let Some(directory) = directory
+                && let Some(found) = self.same_kind_at(commit, directory, last).await?
                 && self.heir(found).await?.is_none()
             {
-                return Ok(Some(found));
+                // This keeps the common case cheap, however often the fork has replaced the file.
+                if self.has_same_content(commit, ino, found).await? {
+                    return Ok(Some(found));
+                }
+                named = Some(found);
             }
-            // The entry may have replaced one whose counterpart the target had already moved.
-            (at, merges) = (Revision(arrival.base), earlier);
-            let Some(replaced) = self.same_kind_at(at, last.parent, &last).await? else {
-                break;
+            let Some(replaced) = self.replaced_by(&path, arrival).await? else {
+                return Ok(named);
             };
-            if self.contains(Revision(arrival.commit), replaced).await? {
-                break;
-            }
-            ino = replaced;
+            replacements.push(Replacement {
+                commit,
+                directory,
+                name: last.name.clone(),
+                named,
+            });
+            (ino, at, merges) = (replaced, Revision(arrival.base), earlier);
         }
         Ok(None)
+    }
+
+    /// Returns the entry of the fork that a merge saw replaced by the one at `path`.
+    async fn replaced_by(&self, path: &[Component], merge: &PastMerge) -> Result<Option<u64>> {
+        let (base, commit) = (Revision(merge.base), Revision(merge.commit));
+        let mut ino = self.root();
+        for component in path {
+            match self.same_kind_at(base, ino, component).await? {
+                Some(old) if old == component.entry.ino => ino = old,
+                Some(old) if !self.contains(commit, old).await? => ino = old,
+                _ => return Ok(None),
+            }
+        }
+        // A merge matches a replaced hard link by its name alone.
+        let old = self.at(base).inode(ino).await?;
+        let is_followed = old.is_some_and(|old| old.record.is_dir() || old.record.links == 1);
+        Ok(is_followed.then_some(ino))
+    }
+
+    /// Returns the inode that held the result of a merge into the counterpart `previous`, if that was
+    /// still in the target. It is another inode for a link, or if `previous` had become a backup.
+    async fn successor(&self, merge: &Replacement, previous: u64) -> Result<Option<u64>> {
+        let (before, after) = (self.at(Revision(merge.commit.0 - 1)), self.at(merge.commit));
+        let Some((path, chain)) = before.path_within(previous, self.target.ino).await? else {
+            return Ok(None);
+        };
+        let Some((mut parent, mut name)) = names_below(self.target.ino, &path, chain).pop() else {
+            return Ok(None);
+        };
+        let directory = merge.directory.unwrap_or(parent);
+        if let Some((named, _)) = before.dentry(directory, &merge.name).await? {
+            let inode = after.inode(previous).await?;
+            let is_untouched = inode.is_some_and(|inode| inode.revision < merge.commit);
+            let was_backup = is_untouched && parent == directory && is_backup(name, &merge.name);
+            if was_backup || named.ino == previous {
+                (parent, name) = (directory, &merge.name);
+            }
+        }
+        let found = after.dentry(parent, name).await?;
+        Ok(found.map(|(entry, _)| entry.ino))
+    }
+
+    async fn has_same_content(&self, revision: Revision, a: u64, b: u64) -> Result<bool> {
+        let view = self.at(revision);
+        let both = view.inode(a).await?.zip(view.inode(b).await?);
+        Ok(both.is_some_and(|(a, b)| a.record.etag == b.record.etag))
     }
 
     /// Returns the merges up to the one with which the entry at `path` arrived, and sets `path` to
@@ -158,14 +249,15 @@ impl Sides<'_> {
         Ok(merges)
     }
 
-    /// Returns the inode of the target that had an entry's name after the last of `merges`.
-    async fn named_on_arrival(
+    /// Returns the directory of the target that stood for `path` in the last of `merges`.
+    async fn directory_on_arrival(
         &self,
         mut path: Vec<Component>,
         mut merges: &[PastMerge],
     ) -> Result<Option<u64>> {
         // Walk up to an inherited directory, then back down in the target.
         let mut arrivals = Vec::new();
+        merges = self.until_arrival(&mut path, merges).await?;
         while let Some(merge) = merges.last()
             && let Some(component) = path.pop()
         {
@@ -201,7 +293,6 @@ impl Sides<'_> {
             let found = view.dentry(parent, name).await?;
             let (entry, since) = found.ok_or_else(|| unreadable("name of an inode"))?;
             components.push(Component {
-                parent,
                 name: name.to_owned(),
                 entry,
                 since,

@@ -1,10 +1,13 @@
 //! Tests how a merge builds on the earlier merges of the same fork.
 
 use nexus_fs::{At, MergeStrategy, RestoreOptions, Session, UndoOptions, UndoWhat};
-use nexus_kernel::Revision;
+use nexus_kernel::{Durability, Revision};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 
-use super::Do::{self, Mkdir, Remove, Rename, Write};
+use super::Do::{self, Link, Mkdir, Remove, Rename, Write};
 use super::{below, diverged, merge};
+use crate::forks::fork;
 use crate::support::{fresh, text};
 
 /// Changes the fork, merges it without conflicts, and returns the commit.
@@ -118,4 +121,115 @@ async fn a_directory_that_is_restored_in_the_fork_gets_a_new_counterpart() {
         merge_after(&files, actions).await;
         assert_eq!(below(&files, "/t").await, below(&files, "/f").await);
     }
+}
+
+/// Each change of the fork is also made by hand in `/expected`, at the place to which the target has
+/// moved that entry. The remaining places hold unrelated entries.
+#[tokio::test]
+async fn entries_that_the_fork_keeps_replacing_are_followed_through_moves_and_swaps() {
+    const PLACES: [&str; 5] = ["p", "d/q", "r", "s", "d/t"];
+    const CONTENTS: [&str; 7] = ["1", "2", "3", "4", "5", "6", "7"];
+    for seed in 0..24 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let are_links = seed % 2 == 0;
+        let create = if are_links { Link } else { Write };
+        let (_zone, files) = fresh().await;
+        let on_target = async |actions: &[Do]| {
+            for action in actions {
+                action.perform(&files, "/t").await;
+                action.perform(&files, "/expected").await;
+            }
+        };
+        // The fork inherits the first entry and adds the second.
+        on_target(&[Write("d/x", "x"), create("p", "inherited")]).await;
+        fork(&files, "/t", "/f").await;
+        merge_after(&files, &[create("d/q", "added")]).await;
+        create("d/q", "added").perform(&files, "/expected").await;
+        on_target(&[create("r", "r"), create("s", "s"), create("d/t", "t")]).await;
+
+        let mut places = PLACES;
+        for content in CONTENTS {
+            let (i, j) = (rng.random_range(0..2), rng.random_range(0..places.len()));
+            if i != j {
+                let (a, b) = (places[i], places[j]);
+                on_target(&[Rename(a, "tmp"), Rename(b, a), Rename("tmp", b)]).await;
+                places.swap(i, j);
+            }
+            let entry = rng.random_range(0..2);
+            let replaces = are_links || rng.random_bool(0.7);
+            let save = |path| match replaces {
+                true => vec![create("tmp", content), Rename("tmp", path)],
+                false => vec![Write(path, content)],
+            };
+            merge_after(&files, &save(PLACES[entry])).await;
+            for action in save(places[entry]) {
+                action.perform(&files, "/expected").await;
+            }
+            let expected = below(&files, "/expected").await;
+            assert_eq!(below(&files, "/t").await, expected, "seed {seed}");
+        }
+        merge_after(&files, &[Remove("p"), Remove("d/q")]).await;
+        for place in &places[..2] {
+            Remove(place).perform(&files, "/expected").await;
+        }
+        let expected = below(&files, "/expected").await;
+        assert_eq!(below(&files, "/t").await, expected, "seed {seed}");
+    }
+}
+
+#[tokio::test]
+async fn a_file_is_followed_after_the_fork_replaced_its_directory() {
+    let (_zone, files) = fresh().await;
+    diverged(&files, &[], &[Rename("d/x", "c"), Write("d/x", "other")]).await;
+    merge_after(&files, &[Remove("d"), Write("d/x", "1")]).await;
+    merge_after(&files, &[Write("d/x", "2")]).await;
+    assert_eq!(text(&files, "/t/c").await, "2");
+    assert_eq!(text(&files, "/t/d/x").await, "other");
+}
+
+#[tokio::test]
+async fn a_backup_in_the_target_is_not_followed_after_the_fork_replaced_the_file() {
+    for removed in ["d/x", "d"] {
+        let (_zone, files) = fresh().await;
+        diverged(&files, &[], &[Rename("d", "e")]).await;
+        merge_after(&files, &[Write("d/x", "1\n2\n3\n")]).await;
+        Rename("e/x", "e/x~").perform(&files, "/t").await;
+        Write("e/x", "1\n2\nC\n").perform(&files, "/t").await;
+        merge_after(&files, &[Remove(removed), Write("d/x", "A\n2\n3\n")]).await;
+        Rename("e/x~", "old").perform(&files, "/t").await;
+        merge_after(&files, &[Write("d/x", "B\n2\n3\n")]).await;
+        assert_eq!(text(&files, "/t/e/x").await, "B\n2\nC\n");
+        assert_eq!(text(&files, "/t/old").await, "1\n2\n3\n");
+    }
+}
+
+#[tokio::test]
+async fn a_backup_is_followed_if_another_file_of_the_fork_took_its_name() {
+    let (_zone, files) = fresh().await;
+    diverged(&files, &[], &[Rename("a", "a.bak")]).await;
+    merge_after(&files, &[Write("b", "b")]).await;
+    Rename("b", "a").perform(&files, "/t").await;
+    merge_after(&files, &[Remove("a"), Write("a", "1")]).await;
+    merge_after(&files, &[Write("a", "2")]).await;
+    assert_eq!(text(&files, "/t/a.bak").await, "2");
+    assert_eq!(text(&files, "/t/a").await, "b");
+}
+
+#[tokio::test]
+async fn a_replaced_hard_link_is_not_followed_to_its_other_name() {
+    let (_zone, files) = fresh().await;
+    Write("a", "1\n2\n3\n").perform(&files, "/t").await;
+    files
+        .hard_link("/t/a", "/t/b", Durability::Sync)
+        .await
+        .unwrap();
+    fork(&files, "/t", "/f").await;
+    Remove("a").perform(&files, "/t").await;
+    Write("a", "1\n2\nC\n").perform(&files, "/t").await;
+    Remove("b").perform(&files, "/f").await;
+    Write("b", "b").perform(&files, "/f").await;
+    merge_after(&files, &[Remove("a"), Write("a", "A\n2\n3\n")]).await;
+    merge_after(&files, &[Write("a", "B\n2\n3\n")]).await;
+    assert_eq!(text(&files, "/t/a").await, "B\n2\nC\n");
+    assert_eq!(text(&files, "/t/b").await, "b");
 }
