@@ -17,7 +17,6 @@ use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ok};
 use futures::{FutureExt, StreamExt, stream};
-use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nexus_api::MEMBER_HEADER;
 use nexus_kernel::Kind;
@@ -26,12 +25,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::credential::bearer;
 use crate::front::dispatch;
-use crate::handshake_timeout::HandshakeTimeout;
 use crate::protocol::{ERROR_HEADER, Protocol};
 use crate::read_barrier::{as_member, has_failed_as, reject_unhandled};
 use crate::request_body::complete_or_failing;
 use crate::request_class::RequestClass;
-use crate::serve::builder;
+use crate::serve::{builder, client_io};
 use crate::shared::Shared;
 use crate::tls::Stream;
 use crate::upstream::Upstream;
@@ -139,10 +137,7 @@ pub(crate) async fn serve(
             )
         }
     });
-    let (builder, client) = (
-        builder(silence_max),
-        TokioIo::new(HandshakeTimeout::new(client, silence_max)),
-    );
+    let (builder, client) = (builder(silence_max), client_io(client, silence_max));
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(client, TowerToHyperService::new(service)));
     tokio::select! {

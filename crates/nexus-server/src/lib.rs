@@ -17,6 +17,7 @@ mod console;
 mod credential;
 mod cross_origin;
 pub mod error_table;
+mod fair_writes;
 mod following;
 mod front;
 #[doc(hidden)]
@@ -86,6 +87,7 @@ pub use nexus_app::{ConsistencyCheck as Gate, SampleValue as Figure};
 pub mod for_tests {
     pub use crate::auth::{deadline, named};
     pub use crate::credential::bearer;
+    pub use crate::fair_writes::FairWrites;
     pub use crate::grpc::watch::{Messages, encoded};
     pub use crate::handshake_timeout::{HandshakeTimeout, PREFACE};
     pub use crate::mcp::surrogates::replaced;

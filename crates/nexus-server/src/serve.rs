@@ -18,6 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+use crate::fair_writes::FairWrites;
 use crate::front::dispatch;
 use crate::handshake_timeout::HandshakeTimeout;
 use crate::protocol::Protocol;
@@ -163,7 +164,7 @@ impl Port {
             true => Either::Left(ok(Protocol::of_request(&request).refuse(tls::required()))),
             false => Either::Right(dispatch(root.clone(), complete_or_failing(request), None)),
         });
-        let stream = TokioIo::new(HandshakeTimeout::new(stream, app.limits.silence_max));
+        let stream = client_io(stream, app.limits.silence_max);
         let service = TowerToHyperService::new(service);
         let connection = self.builder.serve_connection_with_upgrades(stream, service);
         watcher.watch(connection.into_owned()).await
@@ -213,4 +214,12 @@ fn tune(stream: &TcpStream) -> io::Result<()> {
         .with_interval(PROBE_EVERY / 3);
     SockRef::from(stream).set_tcp_keepalive(&probes)?;
     stream.set_nodelay(true)
+}
+
+/// Prepares a client's stream for hyper.
+pub(crate) fn client_io<S>(
+    stream: S,
+    silence_max: Duration,
+) -> TokioIo<HandshakeTimeout<FairWrites<S>>> {
+    TokioIo::new(HandshakeTimeout::new(FairWrites(stream), silence_max))
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use axum::BoxError;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
-use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nexus_macros::compile_once;
 use tokio::net::{TcpListener, TcpStream};
@@ -16,10 +15,9 @@ use tokio::time::timeout;
 
 use super::requests::Connection;
 use super::{Gateway, Lane};
-use crate::handshake_timeout::HandshakeTimeout;
 use crate::relay::refuse;
 use crate::request_body::complete_or_failing;
-use crate::serve::{accept, builder};
+use crate::serve::{accept, builder, client_io};
 use crate::tls::{self, Stream, Tls};
 
 /// One connection carries all of a member's own requests, so it has wider limits than a client's.
@@ -107,7 +105,7 @@ impl Gateway {
                 .initial_stream_window_size(MEMBER_STREAM_WINDOW)
                 .initial_connection_window_size(i32::MAX as u32);
         }
-        let stream = TokioIo::new(HandshakeTimeout::new(stream, self.limits.silence_max));
+        let stream = client_io(stream, self.limits.silence_max);
         let connection = Arc::new(Connection::new(self, lane));
         let closes = connection.closes.clone();
         let service = tower::service_fn(move |request| {

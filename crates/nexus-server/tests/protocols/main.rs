@@ -9,6 +9,7 @@ mod cancelled;
 mod conditions;
 mod connections;
 mod error_table;
+mod fair_writes;
 mod feed;
 mod forwarded;
 mod grpc;
