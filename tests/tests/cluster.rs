@@ -17,6 +17,7 @@ mod atomic;
 mod bucket;
 mod care;
 mod database;
+mod flushes;
 mod keys;
 mod members;
 mod operating;

@@ -1,6 +1,7 @@
 //! [`RedbMetastore`], which implements the kernel's `Metastore` trait on one redb file.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -48,6 +49,7 @@ pub struct RedbMetastore {
     file: Option<RedbConfig>,
     /// `None` in the same case.
     compactor: Option<Arc<tokio::sync::Mutex<Compactor>>>,
+    callers_may_flush: AtomicBool,
 }
 
 impl RedbMetastore {
@@ -111,6 +113,12 @@ impl RedbMetastore {
     /// `Unavailable` if a file cannot be removed.
     pub fn remove(config: &RedbConfig) -> Result<()> {
         open::remove(&config.path)
+    }
+
+    /// Leaves every flush to the store's own thread. By default a lone caller flushes on its own
+    /// thread, which is faster, but lets a slow disk delay the runtime's other tasks and timers.
+    pub fn flush_only_in_background(&self) {
+        self.callers_may_flush.store(false, Ordering::Relaxed);
     }
 
     /// Returns the newest revision that has been flushed since the store was opened, or zero.
@@ -192,6 +200,7 @@ impl RedbMetastore {
             newest,
             committer,
             file,
+            callers_may_flush: AtomicBool::new(true),
         }))
     }
 
@@ -261,7 +270,7 @@ impl RedbMetastore {
         let (answer, answered) = oneshot::channel();
         self.queue.push(request(answer), bytes).await?;
         let wakes_the_thread = WakeThreadOnDrop(&self.queue);
-        if self.queue.is_quiet() && may_flush_here() {
+        if self.queue.is_quiet() && self.may_flush_here() {
             if durability == Durability::Sync {
                 // Yield, so that other tasks that are about to commit can queue first and share the
                 // flush.
@@ -273,6 +282,14 @@ impl RedbMetastore {
         let lost = |_| self.queue.why_closed().outcome_unknown();
         answered.await.map_err(lost)?
     }
+
+    /// Returns whether a flush may run in the caller's task. A flush blocks a runtime worker, so the
+    /// runtime must have more than one.
+    fn may_flush_here(&self) -> bool {
+        let runtime = tokio::runtime::Handle::try_current();
+        self.callers_may_flush.load(Ordering::Relaxed)
+            && runtime.is_ok_and(|runtime| runtime.metrics().num_workers() > 1)
+    }
 }
 
 /// Opens the file, and applies the write-ahead log that a crash has left beside it.
@@ -283,13 +300,6 @@ fn recover(config: &RedbConfig) -> Result<(Opened, WalPlace, Progress)> {
     let wal = WalPlace::Beside(real_path.map_err(|cause| at(error::io(&cause)))?);
     let progress = Progress::recover(&opened, Some(&wal)).map_err(at)?;
     Ok((opened, wal, progress))
-}
-
-/// Returns whether a flush may run in the caller's task. A flush blocks a runtime worker, so the
-/// runtime must have more than one.
-fn may_flush_here() -> bool {
-    let runtime = tokio::runtime::Handle::try_current();
-    runtime.is_ok_and(|runtime| runtime.metrics().num_workers() > 1)
 }
 
 /// A guard that wakes the committer's thread for any requests still queued, even if the caller is

@@ -82,8 +82,11 @@ impl MemberDisk {
             relaxed_delay_max: Duration::from_secs(10),
             ..redb::config(&StoreOpener::root(&config))
         };
+        let log = RedbMetastore::open(&log)?;
+        // A slow flush on one of the runtime's threads could delay heartbeats and cause an election.
+        log.flush_only_in_background();
         Ok(Self {
-            log: RedbMetastore::open(&log)?,
+            log,
             zones: Mutex::default(),
             config,
             reserve_bytes,
@@ -317,6 +320,7 @@ impl ZoneDisk for ZoneFiles {
         };
         let config = self.config_of(generation);
         let opened = blocking(move || open(&config)).await?;
+        opened.flush_only_in_background();
         states.insert(generation, Arc::clone(&opened));
         Ok(opened)
     }
