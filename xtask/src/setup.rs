@@ -47,7 +47,7 @@ const RCLONE: &str = "rclone=1.73.3";
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 
 /// The programs that the mount tests use. Each has the same name as its Debian package.
-const PROGRAMS: [&str; 5] = ["curl", "make", "npm", "rsync", "strace"];
+const PROGRAMS: [&str; 4] = ["curl", "make", "npm", "rsync"];
 
 /// The programs that the tests of network rules use, each with the argument that prints its version
 /// and with its Debian package. This package of the ssh server starts no service.
@@ -84,6 +84,7 @@ pub(crate) fn install() -> Result<()> {
     ripgrep(&tools).context("ripgrep is missing; the grep tests compare their results with it")?;
     installed_program("curl")
         .context("curl is missing; the tests of released HTTP routes need it")?;
+    installed_program("strace").context("strace is missing; the tests of flushes need it")?;
     models().context("the embedding models are missing; the semantic search tests need them")?;
     if !succeeds("tesseract", ["--version"]) {
         apt_install("tesseract-ocr").context("tesseract is missing; the OCR tests need it")?;

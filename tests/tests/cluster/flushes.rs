@@ -1,6 +1,6 @@
 //! Uses `strace` to check that a slow disk cannot block the threads that send Raft's heartbeats.
 
-use nexus_tests::{Cluster, Home, WAIT_MAX};
+use nexus_tests::{Cluster, Home, Node, WAIT_MAX};
 
 /// Prints each flush with the names of its thread and its file.
 const UNDER_STRACE: [&str; 6] = [
@@ -12,24 +12,38 @@ const UNDER_STRACE: [&str; 6] = [
     "--trace=fsync,fdatasync",
 ];
 
+fn assert_flushed_in_background(node: &Node<'_>, file: &str) {
+    const WRITES: usize = 20;
+    let (http, process) = (node.http(), node.process());
+    for number in 0..WRITES {
+        http.write("/a", number.to_string()).ok();
+    }
+    let is_in_background = |flush: &String| flush.contains("<redb-");
+    let flushes = process.wait_for_log("a background flush for each write", WAIT_MAX, |lines| {
+        let flushes = lines.iter().filter(|it| it.contains(file)).cloned();
+        // The thread that opens the file flushes it first.
+        let flushes = Vec::from_iter(flushes.skip_while(|it| !is_in_background(it)));
+        (flushes.len() >= WRITES).then_some(flushes)
+    });
+    assert!(flushes.iter().all(is_in_background), "{flushes:#?}");
+}
+
 #[test]
 fn no_thread_of_the_runtime_flushes_the_raft_log() {
-    const WRITES: usize = 20;
     let home = Home::new();
     let key = home.start().key().to_owned();
     let mut cluster = Cluster::founded_in(home, Some(&key));
     assert!(cluster.take(0).terminate().success());
     let node = cluster.home(0).start_through(&UNDER_STRACE);
-    let (http, process) = (node.http(), node.process());
-    let lines_at_start = process.log().lines().count();
-    for number in 0..WRITES {
-        http.write("/a", number.to_string()).ok();
-    }
-    let flushes = process.wait_for_log("a flush for each write", WAIT_MAX, |lines| {
-        let later = lines.iter().skip(lines_at_start);
-        let flushes = Vec::from_iter(later.filter(|it| it.contains("/log.redb")).cloned());
-        (flushes.len() >= WRITES).then_some(flushes)
-    });
-    let is_in_background = |flush: &String| flush.contains("<redb-");
-    assert!(flushes.iter().all(is_in_background), "{flushes:#?}");
+    assert_flushed_in_background(&node, "/log.redb");
+}
+
+#[test]
+fn no_thread_of_the_runtime_flushes_an_unshared_zone_of_a_site() {
+    let mut hosts = Cluster::default();
+    let site = hosts.add(Home::new());
+    let setting = format!("--env=NEXUS_SITES_ADDRESS={}", hosts.address(site));
+    let wrapper = [&UNDER_STRACE[..], &[&setting]].concat();
+    let node = hosts.home(site).start_through(&wrapper);
+    assert_flushed_in_background(&node, "/metastore.redb");
 }

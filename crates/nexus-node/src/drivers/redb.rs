@@ -8,7 +8,16 @@ use nexus_kernel::Result;
 use super::StoreOpener;
 
 pub(super) fn open(from: &StoreOpener<'_>) -> Result<Arc<RedbMetastore>> {
-    RedbMetastore::open(&config(from))
+    open_with(from, &config(from))
+}
+
+pub(super) fn open_with(from: &StoreOpener<'_>, config: &RedbConfig) -> Result<Arc<RedbMetastore>> {
+    let store = RedbMetastore::open(config)?;
+    // On a site, the same runtime sends the Raft heartbeats of the shared zones.
+    if from.config.member.sites_address.is_some() {
+        store.flush_only_in_background();
+    }
+    Ok(store)
 }
 
 pub(super) fn config(from: &StoreOpener<'_>) -> RedbConfig {

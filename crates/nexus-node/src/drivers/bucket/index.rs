@@ -15,7 +15,7 @@ use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_kernel::{Error, Result};
 
 use super::cache_folder;
-use crate::drivers::StoreOpener;
+use crate::drivers::{StoreOpener, redb};
 
 /// The size of the index's page cache.
 const CACHE_BYTES: usize = 16 << 20;
@@ -35,7 +35,7 @@ pub(super) async fn open(
         let mut config = RedbConfig::new(path);
         config.cache_bytes = CACHE_BYTES;
         config.free_bytes_min = from.config.disk_reserve_bytes;
-        RedbMetastore::open(&config)
+        redb::open_with(from, &config)
     };
     let (path, cached) = (in_data_folder(from, cache), in_cache(from, cache));
     if from.config.read_only {
