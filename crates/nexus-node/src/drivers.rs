@@ -21,6 +21,7 @@ use nexus_store_api::{CacheStore, DerivedStore, Managed, RecordStore};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ProviderConfig, StoreUri};
+use crate::runtime::open_in_place;
 
 pub(crate) mod accounts;
 pub(crate) mod automation;
@@ -410,7 +411,7 @@ impl<'a> StoreOpener<'a> {
         // A read-only node must not use the tables, which may belong to the node whose data it has
         // copied.
         let records = self.records()?.filter(|_| !is_read_only);
-        let (metastore, driver) = self.metastore()?;
+        let (metastore, driver) = open_in_place(|| self.metastore())?;
         let (objects, others) = Box::pin(bucket::contents(self, &*metastore)).await?;
         let managed = Vec::from_iter(driver.into_iter().chain(others));
         let (metastore, objects) = match is_read_only {

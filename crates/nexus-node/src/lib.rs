@@ -23,6 +23,7 @@ mod node;
 mod offline;
 mod probe;
 mod program;
+mod runtime;
 mod sandboxes;
 mod system_files;
 mod tls;

@@ -11,8 +11,8 @@ use nexus_platform::logging;
 use nexus_platform::process::{Signals, raise_file_limit};
 use rustix::fs::Mode;
 use rustix::process::umask;
-use tokio::runtime::Runtime;
 
+use crate::runtime::runtime;
 use crate::{Config, ImportConfig, MountConfig, Node, Probed, RawConfig};
 use cli::{Cli, Command, ConfigCommand, ImportZone};
 pub use cli::{command_line, setting_flags};
@@ -184,21 +184,6 @@ fn logged(raw: &RawConfig) -> Result<Config> {
     let config = Config::new(raw)?;
     logging::start(&config.log, None);
     Ok(config)
-}
-
-fn runtime() -> Result<Runtime> {
-    // A request nests its calls for each mount on its path. The longest path takes less than 1 MiB
-    // of stack in an optimised build, but more than the default of 2 MiB otherwise.
-    let stack_mib = if cfg!(debug_assertions) { 8 } else { 2 };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .thread_stack_size(stack_mib << 20)
-        .enable_all()
-        .build();
-    runtime.map_err(|error| {
-        Error::unavailable("cannot start worker threads; check this user's resource limits")
-            .with("cause", &error)
-            .because(error)
-    })
 }
 
 fn print(text: &str) -> Result<()> {

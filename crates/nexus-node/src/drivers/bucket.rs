@@ -15,6 +15,7 @@ use nexus_store_api::{Managed, Metric, metrics};
 
 use super::{Contents, StoreOpener, clock};
 use crate::config::StoreUri;
+use crate::runtime::open_in_place;
 
 mod encryption;
 mod index;
@@ -129,7 +130,7 @@ pub(super) async fn open(
 ) -> Result<Opened<dyn ObjectStore>> {
     let near = LocalConfig::new(cache_folder(from, cache).join("objects"));
     let reserve = from.config.disk_reserve_bytes;
-    let near = LocalObjectStore::open_with_reserve(near, clock(), reserve)?;
+    let near = open_in_place(|| LocalObjectStore::open_with_reserve(near, clock(), reserve))?;
     let (near, (rows, identity)) = (Arc::new(near), index::open(from, cache).await?);
     let world = (clock(), &SystemEntropy as _);
     let store = TieredStore::open(

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::StoreOpener;
 use crate::config::StoreUri;
+use crate::runtime::open_in_place;
 
 const SMALLER: usize = 8;
 
@@ -41,5 +42,6 @@ fn open_new(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectSto
         config.segments_behind_max *= SMALLER;
     }
     let reserve = from.config.disk_reserve_bytes;
-    LocalObjectStore::open_with_reserve(config, super::clock(), reserve).map(Arc::new)
+    open_in_place(|| LocalObjectStore::open_with_reserve(config, super::clock(), reserve))
+        .map(Arc::new)
 }

@@ -16,6 +16,7 @@ use nexus_kernel::{Error, Result};
 
 use super::cache_folder;
 use crate::drivers::{StoreOpener, redb};
+use crate::runtime::open_in_place;
 
 /// The size of the index's page cache.
 const CACHE_BYTES: usize = 16 << 20;
@@ -35,7 +36,7 @@ pub(super) async fn open(
         let mut config = RedbConfig::new(path);
         config.cache_bytes = CACHE_BYTES;
         config.free_bytes_min = from.config.disk_reserve_bytes;
-        redb::open_with(from, &config)
+        open_in_place(|| redb::open_with(from, &config))
     };
     let (path, cached) = (in_data_folder(from, cache), in_cache(from, cache));
     if from.config.read_only {
