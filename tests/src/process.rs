@@ -88,11 +88,18 @@ impl Process {
     /// Returns the most resident memory that the process has had, in bytes.
     #[must_use]
     pub fn peak_memory(&self) -> u64 {
+        let peak = self.status_field("VmHWM:");
+        let kilobytes = peak.strip_suffix(" kB").and_then(|kb| kb.parse().ok());
+        kilobytes.map(|kb: u64| kb << 10).expect("a size in kB")
+    }
+
+    /// Returns the value after `label` in the process's `/proc/PID/status`.
+    #[must_use]
+    pub fn status_field(&self, label: &str) -> String {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()));
         let status = status.expect("the process runs");
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let kilobytes = peak.and_then(|peak| peak.trim().strip_suffix(" kB")?.parse().ok());
-        kilobytes.map(|kb: u64| kb << 10).expect("the process runs")
+        let value = status.lines().find_map(|line| line.strip_prefix(label));
+        value.expect("the status has this field").trim().to_owned()
     }
 
     /// Kills the process with SIGKILL and waits until it has exited.

@@ -1,6 +1,5 @@
 //! Uses `strace` to check that a slow disk cannot block the threads that send Raft's heartbeats.
 
-use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
 
@@ -58,9 +57,8 @@ struct Tracer(Pid);
 
 impl Tracer {
     fn of(node: &Node<'_>) -> Self {
-        let status = fs::read_to_string(format!("/proc/{}/status", node.process().id())).unwrap();
-        let id = status.lines().find_map(|it| it.strip_prefix("TracerPid:"));
-        Self(Pid::from_raw(id.unwrap().trim().parse().unwrap()).unwrap())
+        let id = node.process().status_field("TracerPid:");
+        Self(Pid::from_raw(id.parse().unwrap()).unwrap())
     }
 }
 
