@@ -1,7 +1,8 @@
 //! Generates the protobuf types for the messages that members exchange and the records that they
 //! store.
 
-const ROOT: &str = "../../proto";
+/// A symbolic link to the workspace's folder, which `cargo package` copies into the crate.
+const ROOT: &str = "proto";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed={ROOT}/nexus/cluster");

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use prost::Message;
 
-const ROOT: &str = "../../proto";
+/// A symbolic link to the workspace's folder, which `cargo package` copies into the crate.
+const ROOT: &str = "proto";
 const FILES: &[&str] = &[
     "nexus/v1/types.proto",
     "nexus/v1/files.proto",

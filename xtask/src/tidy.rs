@@ -135,6 +135,8 @@ impl Tree {
                 Ok(bytes) => bytes,
                 // The file was deleted but is still in git's index.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                // A symbolic link to a folder, whose files are checked where they are.
+                Err(error) if error.kind() == std::io::ErrorKind::IsADirectory => continue,
                 Err(error) => return Err(error).with_context(|| format!("could not read {path}")),
             };
             files.push(SourceFile {

@@ -26,8 +26,15 @@ const WITH_VERBOSE: [&str; 11] = [
 impl Cli {
     /// Parses the command line. Exits the process after printing help or a usage error.
     #[must_use]
-    pub fn parse_whole(mut words: Vec<OsString>) -> (Self, Extras) {
-        let mut command = command();
+    pub fn parse_whole(words: Vec<OsString>) -> (Self, Extras) {
+        Self::parse_with_version(env!("CARGO_PKG_VERSION"), words)
+    }
+
+    /// Works like [`parse_whole`](Self::parse_whole), with the text that `--version` prints.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn parse_with_version(version: &'static str, mut words: Vec<OsString>) -> (Self, Extras) {
+        let mut command = command().version(version);
         help::exit_if_requested(&mut command, &words);
         habits::translate(&mut command, &mut words);
         crate::commands::cluster::move_global_options(&mut command, &mut words);

@@ -6,6 +6,14 @@ use std::process::ExitCode;
 use nexus_cli::{App, Cli, Output, has_colors, run};
 use nexus_service_api::{Clock, SystemClock};
 
+/// The version and the commit. It is not in the library, so that a new commit rebuilds only this file.
+const VERSION: &str = git_version::git_version!(
+    args = ["--always", "--exclude=*", "--abbrev=8"],
+    prefix = concat!(env!("CARGO_PKG_VERSION"), " ("),
+    suffix = ")",
+    fallback = env!("CARGO_PKG_VERSION"),
+);
+
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -13,7 +21,7 @@ fn main() -> ExitCode {
     if let Some(exit) = nexus_run::become_sandbox() {
         return exit;
     }
-    let (cli, extras) = Cli::parse_whole(std::env::args_os().collect());
+    let (cli, extras) = Cli::parse_with_version(VERSION, std::env::args_os().collect());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();

@@ -45,5 +45,5 @@ pub use traces::Traces;
 #[doc(hidden)]
 pub use {
     config::paths,
-    program::{command_line, run_program, setting_flags},
+    program::{command_line, run_program, run_program_with_version, setting_flags},
 };

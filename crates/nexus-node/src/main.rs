@@ -3,6 +3,14 @@
 use mimalloc::sys::mi_option_allow_thp;
 use nexus_resources::memory::{Shrink, shrinking};
 
+/// The version and the commit. It is not in the library, so that a new commit rebuilds only this file.
+const VERSION: &str = git_version::git_version!(
+    args = ["--always", "--exclude=*", "--abbrev=8"],
+    prefix = concat!(env!("CARGO_PKG_VERSION"), " ("),
+    suffix = ")",
+    fallback = env!("CARGO_PKG_VERSION"),
+);
+
 /// With the C library's allocator, a busy node spends a fifth of its time allocating.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -30,5 +38,5 @@ fn main() -> std::process::ExitCode {
         mimalloc::option_get(mi_option_allow_thp).min(1),
     );
     let _freed = shrinking(FreedPages);
-    nexus_node::run_program()
+    nexus_node::run_program_with_version(VERSION)
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::FromArgMatches;
 use nexus_kernel::{Error, Result};
 use nexus_platform::logging;
 use nexus_platform::process::{Signals, raise_file_limit};
@@ -29,12 +29,18 @@ const THREADS_END_WITHIN: Duration = Duration::from_secs(1);
 
 /// Runs the command that the process's arguments select.
 pub fn run_program() -> ExitCode {
+    run_program_with_version(env!("CARGO_PKG_VERSION"))
+}
+
+/// Works like [`run_program`], with the text that `--version` prints.
+pub fn run_program_with_version(version: &'static str) -> ExitCode {
     if let Some(ended) = parsing::if_asked() {
         return ended;
     }
     // Make every file that a driver creates accessible only to its owner.
     umask(Mode::RWXG | Mode::RWXO);
-    match run(Cli::parse()) {
+    let matches = command_line().version(version).get_matches();
+    match run(Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::debug!(?error, "failed");

@@ -13,7 +13,7 @@ from ._local import LocalNode
 from ._pure_path import PathArg
 from .errors import NexusError
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 __all__ = [
     "AsyncNexus",
