@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::{Home, binary, run};
+use nexus_tests::{Home, binary, client_tool, run, sh};
 use serde_json::Value;
 
 /// The commits of the releases whose folders contain stored data and shell scripts.
@@ -101,6 +101,36 @@ fn routes_methods_commands_and_flags_stay() {
         shell.env("NODE", binary("nexus-node"));
         shell.env("NEXUS", binary("nexus"));
         run(&mut shell);
+    }
+}
+
+/// A program that was written against the crates of `cbff67d5` still works.
+#[test]
+fn a_program_for_a_team_works_unchanged() {
+    run(&mut Command::new(binary("released-team")));
+}
+
+/// A program that was written against the Python package of `cbff67d5` still works.
+#[test]
+fn a_python_program_works_unchanged() {
+    let home = Home::new();
+    let node = home.start();
+    let package = concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/python/src");
+    run(client_tool("python")
+        .arg(folder("cbff67d5").join("python/program.py"))
+        .current_dir(home.folder())
+        .env("PYTHONPATH", package)
+        .env("NEXUS_URL", node.url())
+        .env("NEXUS_API_KEY", node.key()));
+}
+
+#[test]
+fn both_programs_print_their_version_and_commit() {
+    let checkout = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let commit = sh(checkout, "git rev-parse --short=8 HEAD");
+    for name in ["nexus", "nexus-node"] {
+        let expected = format!("{name} {} ({commit})", env!("CARGO_PKG_VERSION"));
+        assert_eq!(run(Command::new(binary(name)).arg("--version")), expected);
     }
 }
 
