@@ -1,12 +1,16 @@
-//! Timeouts and size limits of the Raft driver. They are constants and not settings, because all
+//! Timeouts and size limits of the Raft driver. Most are constants and not settings, because all
 //! members of a cluster must use the same values.
 
 use std::time::Duration;
 
+use nexus_kernel::{Error, Result};
+
 pub(crate) const TICK: Duration = Duration::from_millis(50);
-/// A member starts an election when it has not heard from a leader for between one and two times
-/// this many ticks.
+/// The default election timeout, which is also the shortest. The lease is derived from it, and is
+/// therefore safe whichever timeouts the members have.
 pub(crate) const ELECTION_TICKS: usize = 10;
+/// With a longer election timeout, clients would stop retrying before a new leader is elected.
+const ELECTION_TICKS_MAX: usize = 100;
 pub(crate) const HEARTBEAT_TICKS: usize = 2;
 /// The leader lease. A follower refuses to vote for `ELECTION_TICKS - 1` ticks after it hears from
 /// the leader, and the leader relies on two thirds of that time.
@@ -49,9 +53,40 @@ pub(crate) const BACKGROUND_BYTES_PER_SECOND: f64 = 128e6;
 /// The timeout for fetching one part or one blob of a snapshot.
 pub(crate) const FETCH_STEP_MAX: Duration = Duration::from_secs(30);
 
+/// The settings in which the members of a cluster may differ.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RaftConfig {
+    /// A member starts an election when it has not heard from the leader for between one and two
+    /// times this long, and a leader steps down when it has not heard from a quorum. It must be
+    /// between 500 ms, which is the default, and 5 s, and is rounded up to a multiple of 50 ms.
+    pub election_timeout: Duration,
+}
+
+impl Default for RaftConfig {
+    fn default() -> Self {
+        Self {
+            election_timeout: TICK * ELECTION_TICKS as u32,
+        }
+    }
+}
+
+impl RaftConfig {
+    pub(crate) fn election_ticks(&self) -> Result<usize> {
+        let [min, max] = [ELECTION_TICKS, ELECTION_TICKS_MAX].map(|ticks| TICK * ticks as u32);
+        if !(min..=max).contains(&self.election_timeout) {
+            let message = format!("the election timeout must be between {min:?} and {max:?}");
+            return Err(Error::invalid(message));
+        }
+        Ok(self.election_timeout.as_nanos().div_ceil(TICK.as_nanos()) as usize)
+    }
+}
+
 /// Parameters that the simulation tests override.
 #[derive(Clone, Copy)]
 pub(crate) struct Tuning {
+    /// See [`RaftConfig::election_timeout`].
+    pub(crate) election_ticks: usize,
     /// How many bytes of applied entries the log retains for members that were offline.
     pub(crate) kept_bytes: usize,
     /// The seed for the randomised election timeouts.

@@ -10,7 +10,7 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::{Clock, Entropy};
 use tokio::sync::{Mutex, mpsc};
 
-use crate::config::{KEPT_BYTES, Tuning};
+use crate::config::{KEPT_BYTES, RaftConfig, Tuning};
 use crate::credentials::Credentials;
 use crate::disk::{Disk, ROOT};
 use crate::error::stopped;
@@ -48,6 +48,9 @@ impl Cluster {
     /// Starts the member on a disk that has [founded](crate::found) or [joined](crate::join) a
     /// cluster.
     ///
+    /// The member's tasks run on the caller's runtime. Give them a runtime of their own if other
+    /// tasks can keep its threads busy, because a leader whose heartbeats are late is deposed.
+    ///
     /// # Errors
     ///
     /// `Unavailable` if the member's address cannot be bound, and any error from the stores.
@@ -57,11 +60,28 @@ impl Cluster {
         clock: Arc<dyn Clock>,
         entropy: &dyn Entropy,
     ) -> Result<Self> {
+        Self::start_with(credentials, disk, clock, entropy, &RaftConfig::default()).await
+    }
+
+    /// Works like [`start`](Self::start), with settings.
+    ///
+    /// # Errors
+    ///
+    /// Also `InvalidArgument` if a setting is out of range.
+    pub async fn start_with(
+        credentials: Credentials,
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        entropy: &dyn Entropy,
+        config: &RaftConfig,
+    ) -> Result<Self> {
+        let election_ticks = config.election_ticks()?;
         let listener = listen(&credentials.0.address).await?;
         let trust = Trust::of(Log::head(&*disk.log(), ROOT).await?.members().clone());
         let dialer = Dialer::new(credentials.client()?, trust.clone());
         let (removed, mut removal) = mpsc::channel(1);
         let tuning = Tuning {
+            election_ticks,
             kept_bytes: KEPT_BYTES,
             seed: entropy.id() as u64,
             storage_id: disk.storage_id(),

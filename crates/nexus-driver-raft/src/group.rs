@@ -171,9 +171,9 @@ impl Group {
         let config = Config {
             id: head.id,
             applied,
-            election_tick: ELECTION_TICKS,
+            election_tick: tuning.election_ticks,
             heartbeat_tick: HEARTBEAT_TICKS,
-            max_election_tick: 4 * ELECTION_TICKS,
+            max_election_tick: 4 * tuning.election_ticks,
             // With `check_quorum`, followers refuse to vote until they have ticked for a while, and
             // the followers of non-root zones never tick.
             check_quorum: out.root.is_none(),
@@ -313,8 +313,9 @@ impl Group {
                 .map(u64::to_le_bytes)
                 .concat(),
         );
-        let least = if self.declines() { 3 } else { 1 } * ELECTION_TICKS;
-        let timeout = least + usize::from(draw.as_bytes()[0]) % ELECTION_TICKS;
+        let ticks = self.tuning.election_ticks;
+        let least = if self.declines() { 3 } else { 1 } * ticks;
+        let timeout = least + usize::from(draw.as_bytes()[0]) % ticks;
         self.raw.raft.set_randomized_election_timeout(timeout);
         self.raw.tick();
         self.finish_removal();

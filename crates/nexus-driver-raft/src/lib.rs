@@ -67,6 +67,7 @@ mod tests;
 mod trust;
 mod wire;
 
+pub use config::RaftConfig;
 pub use credentials::Credentials;
 pub use disk::{Disk, ROOT, ZoneDisk};
 pub use driver::Cluster;

@@ -5,6 +5,7 @@ mod checks;
 mod contracts;
 mod coordinator;
 mod disk;
+mod elections;
 mod lanes;
 mod log;
 mod placed;

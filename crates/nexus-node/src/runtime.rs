@@ -1,20 +1,24 @@
-//! The async runtime of the `nexus-node` program.
+//! Builds the async runtimes of a node.
 
 use std::cell::Cell;
 
 use nexus_kernel::{Error, Result};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 thread_local! {
-    /// Whether this thread belongs to a runtime from [`runtime`].
+    /// Whether this thread belongs to a runtime that this module built.
     static IS_OWN_THREAD: Cell<bool> = const { Cell::new(false) };
 }
 
 pub(crate) fn runtime() -> Result<Runtime> {
+    runtime_from(&mut Builder::new_multi_thread())
+}
+
+pub(crate) fn runtime_from(builder: &mut Builder) -> Result<Runtime> {
     // A request nests its calls for each mount on its path. The longest path takes less than 1 MiB
     // of stack in an optimised build, but more than the default of 2 MiB otherwise.
     let stack_mib = if cfg!(debug_assertions) { 8 } else { 2 };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let runtime = builder
         .thread_stack_size(stack_mib << 20)
         .on_thread_start(|| IS_OWN_THREAD.set(true))
         .enable_all()

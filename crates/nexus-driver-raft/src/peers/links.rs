@@ -13,6 +13,7 @@ use nexus_kernel::{Error, Kind, Result};
 use parking_lot::Mutex;
 use protobuf::Message as _;
 use raft::eraftpb::MessageType;
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -38,6 +39,8 @@ pub(crate) struct Links {
     dialer: Dialer,
     own_address: String,
     links: Mutex<HashMap<u64, Link>>,
+    /// The member's runtime. A link carries heartbeats, so it runs there whoever uses it first.
+    runtime: Handle,
     /// Receives an error when another member reports that this member was removed.
     removed: mpsc::Sender<Error>,
 }
@@ -57,6 +60,7 @@ impl Links {
             dialer,
             own_address,
             links: Mutex::default(),
+            runtime: Handle::current(),
             removed,
         }
     }
@@ -67,6 +71,7 @@ impl Links {
 
     fn with<T>(&self, member: &Member, work: impl FnOnce(&Link) -> T) -> T {
         work(self.links.lock().entry(member.id).or_insert_with(|| {
+            let _entered = self.runtime.enter();
             let (peer, mut tasks) = (
                 self.dialer.peer(&member.address, Some(member.id)),
                 JoinSet::new(),

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::coordinator::PlacedZone;
 use super::disk::{Drive, LISTED, TestDisk, TestZone};
 use crate::Leadership;
-use crate::config::{TICK, Tuning};
+use crate::config::{RaftConfig, TICK, Tuning};
 use crate::founding::{begin_as_first, begin_as_learner};
 use crate::host::Host;
 use crate::network::{Envelope, Network, SnapshotParts};
@@ -92,6 +92,8 @@ pub(super) struct World {
     /// How many remote calls were made.
     pub(super) calls: AtomicUsize,
     pub(super) table: Mutex<BTreeMap<String, PlacedZone>>,
+    /// The settings of the members that start from now on.
+    pub(super) config: Mutex<RaftConfig>,
     kept_bytes: usize,
     disks_lie: bool,
 }
@@ -106,6 +108,7 @@ impl World {
             letters: AtomicUsize::new(0),
             calls: AtomicUsize::new(0),
             table: Mutex::default(),
+            config: Mutex::default(),
             kept_bytes,
             disks_lie,
         });
@@ -131,6 +134,7 @@ impl World {
 
     pub(super) async fn try_start(self: &Arc<Self>, id: u64, disk: Arc<TestDisk>) -> Result<()> {
         let tuning = Tuning {
+            election_ticks: self.config.lock().election_ticks()?,
             kept_bytes: self.kept_bytes,
             seed: self.chance.below(1 << 30) as u64,
             storage_id: None,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
-use nexus_driver_raft::{Cluster, Credentials, Recovery, found, join, reports};
+use nexus_driver_raft::{Credentials, Recovery, found, join, reports};
 use nexus_host::{Environment, OpenNode};
 use nexus_kernel::{Error, Result};
 use nexus_platform::data_folder::{DataFolder, member};
@@ -19,9 +19,9 @@ use super::admin::Admin;
 use super::member::{add_node_services, spawn};
 use super::{ClusterCommand, Started};
 use crate::config::Config;
+use crate::drivers;
 use crate::drivers::member_disk::MemberDisk;
-use crate::drivers::raft::Raft;
-use crate::drivers::{self, clock};
+use crate::drivers::raft::{Raft, start_member};
 use crate::environment::environment;
 
 /// Starts a member of a Raft cluster.
@@ -44,8 +44,7 @@ pub(crate) async fn start(
     let admin = Arc::new(Admin(config.data.clone()));
     let (credentials, disk) = (admin.credentials()?, Arc::new(MemberDisk::open(&config)?));
     tracing::info!(node = credentials.id(), "a member of a cluster");
-    let cluster = Cluster::start(credentials, disk.clone(), clock(), &SystemEntropy);
-    let cluster = Arc::new(Box::pin(cluster).await?);
+    let cluster = Arc::new(start_member(credentials, disk.clone(), &config.member).await?);
     let raft = Arc::new(Raft::new(
         Arc::clone(&cluster),
         Arc::clone(&disk),

@@ -10,6 +10,10 @@ use nexus_kernel::{Error, Result};
 use super::values::{self, Parsed};
 use super::{Config, RawConfig, set};
 
+/// The shortest election timeout, which is the default, and the longest.
+const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+const ELECTION_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+
 /// The settings of a cluster member.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -19,6 +23,8 @@ pub struct MemberConfig {
     /// Whether a leader relies on a clock-based lease to serve reads without confirming its
     /// leadership.
     pub lease_reads: bool,
+    /// How long the member waits for a silent Raft leader before it starts an election.
+    pub election_timeout: Duration,
     /// How long a zone may be idle before the member closes it.
     pub zone_idle: Duration,
     /// How many members store each zone, or `None` for the default.
@@ -41,6 +47,7 @@ impl MemberConfig {
         Ok(Self {
             follower_reads: raw.read(&set::CLUSTER_FOLLOWER_READS, values::boolean)?,
             lease_reads: raw.read(&set::CLUSTER_LEASE_READS, values::boolean)?,
+            election_timeout: raw.read(&set::CLUSTER_ELECTION_TIMEOUT, election_timeout)?,
             zone_idle: raw.read(&set::CLUSTER_ZONE_IDLE, values::interval)?,
             replicas: raw.read(&set::CLUSTER_REPLICAS, replicas)?,
             domain: raw.read(&set::CLUSTER_DOMAIN, word)?,
@@ -85,10 +92,20 @@ impl Config {
                 "cluster.replicas",
                 "zones in PostgreSQL have no replicas of their own; remove this setting, and replicate the database",
             ),
+            _ if is_database && self.member.election_timeout != ELECTION_TIMEOUT_MIN => (
+                "cluster.election_timeout",
+                "nodes on a PostgreSQL metastore hold no Raft elections; remove this setting",
+            ),
             _ => return Ok(()),
         };
         Err(Error::invalid(message).with("setting", setting))
     }
+}
+
+fn election_timeout(text: &str) -> Parsed<Duration> {
+    let time = values::duration(text).ok();
+    time.filter(|time| (ELECTION_TIMEOUT_MIN..=ELECTION_TIMEOUT_MAX).contains(time))
+        .ok_or("expected a duration from 500ms to 5s: a whole number of ms or s")
 }
 
 fn replicas(text: &str) -> Parsed<Option<usize>> {

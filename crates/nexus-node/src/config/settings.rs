@@ -60,6 +60,10 @@ settings! {
     /// Whether a cluster's leader serves reads without contacting other members for 300 ms after it
     /// last confirmed its leadership. Enable this only on machines that are never suspended.
     CLUSTER_LEASE_READS: "cluster.lease_reads" = "false";
+    /// How long a Raft member waits for a silent leader before it starts an election, from 500ms to
+    /// 5s. Raise it on machines that stall, or between distant sites; a failover then takes longer.
+    /// It applies to a cluster's root zone and to zones that span sites.
+    CLUSTER_ELECTION_TIMEOUT: "cluster.election_timeout" = "500ms";
     /// Which cluster members must store a file's content before the write is acknowledged: quorum
     /// or all. The value can be set per zone, as in quorum,legal=all.
     CLUSTER_COPIES: "cluster.copies" = "quorum";

@@ -25,8 +25,10 @@ use tokio::time::{Instant, sleep};
 use super::member_disk::MemberDisk;
 use crate::config::MemberConfig;
 use copies::RaftCopies;
+pub(crate) use threads::start_member;
 
 mod copies;
+mod threads;
 
 pub(crate) struct Raft {
     cluster: Arc<Cluster>,

@@ -383,3 +383,13 @@ fn a_cluster_address_must_be_one_that_others_can_reach() {
         assert!(with(invalid).is_err(), "{invalid}");
     }
 }
+
+#[test]
+fn the_election_timeout_has_bounds() {
+    let with = |time| Config::with([("cluster.election_timeout", time)]);
+    assert_eq!(with("2s").unwrap().member.election_timeout.as_secs(), 2);
+    for invalid in ["499ms", "6s", "1000", "1.5s", "-1s"] {
+        let refused = with(invalid).unwrap_err().to_string();
+        assert!(refused.contains("from 500ms to 5s"), "{refused}");
+    }
+}

@@ -13,7 +13,7 @@ use nexus_platform::folders::{ZONES, make_folder, remove_folder, zone_folder};
 use nexus_service_api::SystemEntropy;
 use nexus_services::zones::ListedZone;
 
-use crate::config::Config;
+use crate::config::{Config, MemberConfig};
 use crate::drivers::member_disk::{LOG, MemberDisk, blocking, state_file};
 use crate::drivers::{StoreOpener, redb, zones};
 
@@ -57,6 +57,10 @@ impl Folder {
         // A member outlives the setting, and must still find its object store if that is open.
         config.member.sites_address.get_or_insert_default();
         Ok(Self(Box::new(config)))
+    }
+
+    pub(super) fn member(&self) -> &MemberConfig {
+        &self.0.member
     }
 
     /// Backups omit the credentials, so a restored site cannot vote with an old log.

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::folder::Folder;
 use crate::drivers::clock;
 use crate::drivers::member_disk::MemberDisk;
-use crate::drivers::raft::{Scope, followed, led};
+use crate::drivers::raft::{Scope, followed, led, start_member};
 
 const PIPE_BYTES: usize = 64 << 10;
 /// The interval at which the leader and the free space are checked.
@@ -62,7 +62,7 @@ impl Member {
         arrivals: Arrivals,
     ) -> Result<Arc<Self>> {
         let (credentials, disk) = (folder.credentials()?, Arc::new(folder.disk().await?));
-        let started = Cluster::start(credentials, disk.clone(), clock(), &SystemEntropy).await;
+        let started = start_member(credentials, disk.clone(), folder.member()).await;
         if started.is_err() {
             drop(disk.close_all().await);
         }
