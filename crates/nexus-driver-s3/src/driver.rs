@@ -131,23 +131,30 @@ impl ObjectStore for S3Store {
         limit: usize,
     ) -> Result<ObjectPage> {
         let mut objects = Vec::new();
-        let mut from = None;
+        // Some servers ignore `start-after`. The pages grow with the number of names to skip.
+        let (mut from, mut skipped) = (None, 0);
         while objects.len() < limit {
             let page = self.bucket.page(Page {
                 prefix,
                 after: after.map(ObjectKey::as_str),
                 from: from.as_deref(),
                 folders: false,
-                limit: limit - objects.len(),
+                limit: (limit - objects.len()).max(skipped),
             });
             let page = page.await?;
-            objects.extend(page.objects.iter().filter_map(ExternalObject::as_blob));
+            for object in page.objects.iter().filter_map(ExternalObject::as_blob) {
+                match after {
+                    Some(after) if object.key <= *after => skipped += 1,
+                    _ => objects.push(object),
+                }
+            }
             from = page.next;
             if from.is_none() {
                 break;
             }
         }
-        let more = from.is_some();
+        let more = from.is_some() || objects.len() > limit;
+        objects.truncate(limit);
         Ok(ObjectPage { objects, more })
     }
 

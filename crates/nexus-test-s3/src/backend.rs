@@ -123,6 +123,18 @@ impl Backend {
             .collect()
     }
 
+    /// Deletes an object without a request.
+    pub async fn lose(&self, key: &str) {
+        self.objects.delete(key, &Condition::None).await.unwrap();
+    }
+
+    /// Reads an object without a request.
+    pub async fn content(&self, key: &str) -> Vec<u8> {
+        let blob = self.objects.get(key, None, None).await.unwrap();
+        let pieces: Vec<Bytes> = blob.body.try_collect().await.unwrap();
+        pieces.concat()
+    }
+
     /// Stores an object without a request, which is quick enough for millions.
     pub async fn seed(&self, key: &str, bytes: Bytes) {
         self.store(key, bytes, Properties::default(), (None, None))
@@ -387,7 +399,9 @@ impl S3 for Shared {
         self.check(&request, &request.input.bucket)?;
         let ask = request.input;
         let prefix = ask.prefix.unwrap_or_default();
-        let after = ask.start_after.map(|after| format!("{after}\0"));
+        let is_heeded = *self.quirk.lock() != Some(Quirk::IgnoresStartAfter);
+        let after = ask.start_after.filter(|_| is_heeded);
+        let after = after.map(|after| format!("{after}\0"));
         let page = ListRequest {
             page: match ask.continuation_token {
                 Some(token) => Some(decoded(&token)),

@@ -19,6 +19,8 @@ pub enum Quirk {
     ObjectLock,
     /// moto: a multipart upload completes, but the 200 response has an unexpected body.
     MisreportsCompletion,
+    /// `rclone serve s3`: a listing starts at the first key despite `start-after`.
+    IgnoresStartAfter,
 }
 
 impl Quirk {

@@ -1,10 +1,10 @@
 //! Tests S3-compatible servers and buckets that behave differently from a default Amazon S3 bucket.
 
-use nexus_kernel::{Kind, Outcome, Result};
+use nexus_kernel::{Kind, ObjectStore, Outcome, Result};
 use nexus_store_api::{Changed, Condition, ExternalStore};
 use nexus_test_s3::Quirk;
 use nexus_testkit::faults::{Fault, FaultyLink};
-use nexus_testkit::object_store::{body, collect, pattern};
+use nexus_testkit::object_store::{body, collect, key, pattern};
 
 use super::*;
 
@@ -55,6 +55,22 @@ async fn a_store_that_is_opened_to_read_is_not_probed() {
     let server = server(Quirk::LacksConditions).await;
     let opened = crate::S3Store::open_to_read(config(server.address), Arc::new(SystemEntropy));
     opened.await.unwrap();
+}
+
+/// A new leader of a cluster would take earlier objects for those of a later leader, and stop.
+#[tokio::test]
+async fn a_listing_starts_after_its_key_even_if_the_server_ignores_that() {
+    let server = server(Quirk::IgnoresStartAfter).await;
+    let store = open(config(server.address)).await.unwrap();
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        let mode = nexus_testkit::object_store::IF_ABSENT;
+        store.put(&key(name), body("x"), mode).await.unwrap();
+    }
+    for (after, expected, more) in [("d0", "e", true), ("e", "f", false), ("g", "", false)] {
+        let page = store.list("", Some(&key(after)), 1).await.unwrap();
+        let names = String::from_iter(page.objects.iter().map(|it| it.key.as_str()));
+        assert_eq!((&*names, page.more), (expected, more), "{after}");
+    }
 }
 
 /// The object shows that the upload was completed.
