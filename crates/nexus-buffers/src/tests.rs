@@ -3,7 +3,6 @@
 use std::io::ErrorKind;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -40,7 +39,7 @@ fn drivers() -> Vec<Box<dyn Allocator>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
     #[test]
     fn buffers_hold_exactly_what_was_put_into_them(

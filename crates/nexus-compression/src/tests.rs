@@ -1,7 +1,6 @@
 //! Checks which contents are compressed, and that no stored bytes are mistaken for another content.
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -49,7 +48,7 @@ fn a_content_that_looks_like_a_compressed_blob_is_read_as_it_is() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
     fn damage_causes_no_panic_and_no_large_allocation(

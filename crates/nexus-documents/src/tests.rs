@@ -193,7 +193,7 @@ fn a_text_of_tiny_sections_has_a_bounded_outline() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(18), cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn passages_are_bounded_and_hold_every_word_once(text in "(\\PC{0,700}[\n\u{c}]{1,2}(# |fn |```)?){0,6}", layout in 0..4_usize) {

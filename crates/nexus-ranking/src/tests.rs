@@ -317,7 +317,7 @@ fn the_stored_form_does_not_change() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(18), cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn the_best_few_are_the_beginning_of_all(passages in prop::collection::vec("([a-e] |\\PC){0,12}", 0..300), limit in 0..9_usize) {

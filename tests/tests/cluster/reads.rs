@@ -282,7 +282,7 @@ fn a_download_from_a_follower_ends_with_its_key_after_the_zone_was_reopened() {
     let (cli, follower) = (cluster.cli_at_any(), cluster.doors(1 - cluster.leader(0)));
     ask(&cluster.http(0), "PUT", &file("/f"), &vec![7; BYTES]).ok();
     let polling = nexus_tests::Polling::by_process();
-    let [ann, bob] = ["ann", "bob"].map(|name| {
+    let [mut ann, mut bob] = ["ann", "bob"].map(|name| {
         let key = cli.ok(["keys", "create", name, "--rights", "read-only"]);
         loop {
             let mut download = begin(&follower, key.trim(), "GET /api/v2/files/f", "\r\n");
@@ -294,13 +294,12 @@ fn a_download_from_a_follower_ends_with_its_key_after_the_zone_was_reopened() {
     });
     cli.ok(["users", "add", "another"]);
     cli.ok(["keys", "revoke", "ann"]);
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a download may go on for this long"
-    )]
-    std::thread::sleep(std::time::Duration::from_secs(1));
-    let is_whole = |mut download: BufReader<_>| download.read_exact(&mut vec![0; BYTES]).is_ok();
-    assert_eq!([ann, bob].map(is_whole), [false, true]);
+    // A slow reader, whose download lasts until the follower has learnt of the revocation.
+    let (polling, mut piece) = (nexus_tests::Polling::by_request(), vec![0; 64 << 10]);
+    let is_cut =
+        (0..BYTES / piece.len()).any(|_| polling.pause() && ann.read_exact(&mut piece).is_err());
+    assert!(is_cut, "the download outlasted its key");
+    bob.read_exact(&mut vec![0; BYTES]).unwrap();
 
     let mut upload = begin(
         &follower,

@@ -199,6 +199,8 @@ fn an_endpoint_sees_each_content_once_and_may_change_or_fall_silent() {
     );
     ok(&node.cli(), "rm /d/c");
     ok(&node.cli(), "cp -r nx:/d nx:/copy");
+    // Wait until the index has dropped the removed file, or the next start would try it again.
+    assert_eq!(found(&node.cli(), "bobcat /copy"), ["/copy/a"]);
     node.stop();
 
     asked();
