@@ -1,13 +1,14 @@
 //! Runs a real PostgreSQL server on a free local port.
 #![expect(clippy::unwrap_used, reason = "any failure here should fail the test")]
 
+use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 use crate::redis_server::free_port;
 
@@ -72,19 +73,7 @@ impl PostgresServer {
             folder,
             programs,
         };
-        let new = [
-            "-D",
-            "data",
-            "-A",
-            "trust",
-            "-U",
-            "boss",
-            "-E",
-            "UTF8",
-            "--no-locale",
-            "--no-sync",
-        ];
-        output(server.command("initdb").args(new));
+        server.create_data();
         let started = (0..TRIES).any(|_| {
             server.port = free_port();
             server.launch()
@@ -95,6 +84,30 @@ impl PostgresServer {
         );
         server.psql("boss", "CREATE ROLE nexus LOGIN; CREATE ROLE reader LOGIN; ALTER DATABASE postgres OWNER TO nexus; REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT CREATE ON SCHEMA public TO nexus");
         server
+    }
+
+    /// Creates the server's data folder. `initdb` takes longer than most tests, so they share its
+    /// result through an archive beside the test programs.
+    fn create_data(&self) {
+        let version = output(self.command("initdb").arg("--version"));
+        let version = version.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        let program = std::env::current_exe().unwrap();
+        let archive = program.with_file_name(format!("{version}.tar"));
+        if let Ok(archive) = File::open(&archive) {
+            output(self.command("tar").args(["-xf", "-"]).stdin(archive));
+            return;
+        }
+        let options = "-D data -A trust -U boss -E UTF8 --no-locale --no-sync";
+        output(self.command("initdb").args(options.split(' ')));
+        // If that folder is read-only, each test runs `initdb`.
+        if let Ok(new) = NamedTempFile::new_in(program.with_file_name("")) {
+            output(
+                self.command("tar")
+                    .args(["-cf", "-", "data"])
+                    .stdout(new.reopen().unwrap()),
+            );
+            new.persist(archive).unwrap();
+        }
     }
 
     /// Returns the connection URI for `role`.

@@ -110,7 +110,13 @@ async fn no_refusal_of_a_call_speaks_of_types_of_the_program() {
         let given = usual.as_object_mut().unwrap();
         given.retain(|name, _| is_own(name));
         for name in names {
-            for value in values() {
+            // An unknown parameter is refused by its name, whatever its value is.
+            let tries = if own.is_none() || is_own(name) {
+                usize::MAX
+            } else {
+                1
+            };
+            for value in values().into_iter().take(tries) {
                 let mut params = usual.clone();
                 params[name] = value;
                 let answer = server.rpc(method, params.clone()).await;
