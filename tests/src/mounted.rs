@@ -7,7 +7,7 @@ use std::process::Command;
 use rustix::mount::{UnmountFlags, unmount};
 
 use crate::node::{Home, bare};
-use crate::places::{mount_empty_directory, node_of_rerun};
+use crate::places::{ZoneMount, is_below_a_mount};
 use crate::process::{Process, WAIT_MAX};
 use crate::tools::{SYSTEM_PATH, binary};
 
@@ -26,17 +26,17 @@ impl Home {
     #[track_caller]
     #[must_use]
     pub fn mount(&self) -> Mounted {
-        if node_of_rerun().is_none() {
+        if !is_below_a_mount() {
             return self.mount_with(&[]);
         }
-        let name = self.mounted_zone.get_or_init(|| {
+        let zone = self.mounted_zone.get_or_init(|| {
             let node = self.start();
-            let name = mount_empty_directory(&node.cli());
+            let zone = ZoneMount::create(&node.cli());
             assert!(node.stop().success());
-            name
+            zone
         });
         let mut mounted = self.mount_with(&[]);
-        mounted.root.push(name);
+        mounted.root.push(zone.name);
         mounted
     }
 

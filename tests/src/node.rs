@@ -12,6 +12,7 @@ use crate::cli::Cli;
 use crate::cluster::{Cluster, new_host};
 use crate::http::Http;
 use crate::mounted::take_away;
+use crate::places::{Place, ZoneMount};
 use crate::process::{Process, WAIT_MAX};
 use crate::tools::{SYSTEM_PATH, binary};
 
@@ -20,8 +21,8 @@ use crate::tools::{SYSTEM_PATH, binary};
 pub struct Home {
     folder: TempDir,
     admin_key: OnceLock<String>,
-    /// The name of the mount point in which a test that is run again works.
-    pub(crate) mounted_zone: OnceLock<String>,
+    /// The mount in which a test that is run again works.
+    pub(crate) mounted_zone: OnceLock<ZoneMount>,
     /// The other members, if the node is the first of a cluster.
     others: OnceLock<Cluster>,
     /// The record store, in a test that is run again on PostgreSQL.
@@ -71,7 +72,8 @@ impl Home {
     /// Starts a node with extra `NEXUS_…` environment variables and waits until it listens.
     #[track_caller]
     pub fn start_with(&self, environment: &[(&str, &str)]) -> Node<'_> {
-        match crate::places::is_in_clusters() && !self.data().exists() {
+        let is_member = matches!(Place::current(), Some(Place::Cluster | Place::MemberMount));
+        match is_member && !self.data().exists() {
             true => self.start_in_cluster(environment),
             false => self.wait_for(self.launch(environment)),
         }
@@ -79,7 +81,7 @@ impl Home {
 
     /// Starts the node as the first of three members. New zones go to the other two first.
     #[track_caller]
-    pub(crate) fn start_in_cluster(&self, environment: &[(&str, &str)]) -> Node<'_> {
+    fn start_in_cluster(&self, environment: &[(&str, &str)]) -> Node<'_> {
         let address = format!("{}:12027", new_host());
         let said = crate::run(&mut self.cluster_command(&["init", "--address", &address]));
         self.knows_admin_key(
@@ -128,7 +130,7 @@ impl Home {
     #[track_caller]
     pub fn launch_at(&self, address: &str, environment: &[(&str, &str)]) -> Process {
         let mut command = bare(&binary("nexus-node"), self.folder());
-        if crate::places::is_on_postgres() {
+        if Place::current() == Some(Place::Postgres) {
             let server = self.records.get_or_init(|| {
                 let server = PostgresServer::start_with_pgvector();
                 server.psql(

@@ -56,22 +56,19 @@ pub fn client_tool(name: &str) -> Command {
     command
 }
 
-/// Returns the path of `rg`, from `.tools` or else from the `PATH`.
+/// Returns the name of ripgrep's program, after checking that it starts.
 #[track_caller]
 #[must_use]
 pub fn ripgrep() -> PathBuf {
-    let candidates = [installed_tools().join("bin/rg"), PathBuf::from("rg")];
-    candidates
-        .into_iter()
-        .find(|program| starts(program))
-        .expect("ripgrep is missing: run `cargo xtask setup` first")
+    let program = Some(PathBuf::from("rg")).filter(|program| starts(program));
+    program.expect("ripgrep is missing: run `cargo xtask setup` first")
 }
 
 /// Returns the path of a program that `cargo xtask setup` installs with cargo.
 #[track_caller]
 #[must_use]
 pub fn suite(name: &str) -> PathBuf {
-    let program = installed_tools().join("bin").join(name);
+    let program = installed_tools().join(name).join("bin").join(name);
     assert!(
         program.exists(),
         "{name} is missing: run `cargo xtask setup` first"

@@ -3,13 +3,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
-use nexus_driver_s3::{S3Bucket, S3Config};
-use nexus_service_api::SystemEntropy;
-use nexus_store_api::{Condition, ExternalStore};
 use nexus_test_s3::{ACCESS_KEY, BUCKET, SECRET, Server};
 use nexus_tests::{Home, Node, Random, WAIT_MAX};
 use tempfile::TempDir;
@@ -21,27 +15,17 @@ mod erase;
 mod outage;
 mod owner;
 
-/// An S3 server, and a client that accesses its bucket directly, as another program would.
+/// An S3 server, whose bucket a test can access directly, as another program would.
 pub(crate) struct S3 {
     runtime: Runtime,
     pub(crate) server: Server,
-    other: S3Bucket,
 }
 
 impl S3 {
     pub(crate) fn start() -> Self {
         let runtime = Runtime::new().expect("there is a thread");
         let server = runtime.block_on(Server::start());
-        let config = S3Config::new(BUCKET)
-            .endpoint(format!("http://{}", server.address))
-            .region("us-east-1")
-            .keys(ACCESS_KEY, SECRET);
-        let other = runtime.block_on(S3Bucket::open(config, Arc::new(SystemEntropy)));
-        Self {
-            other: other.expect("the server answers"),
-            runtime,
-            server,
-        }
+        Self { runtime, server }
     }
 
     /// The address of a folder in the bucket.
@@ -54,9 +38,7 @@ impl S3 {
     }
 
     pub(crate) fn store(&self, key: &str, text: &'static str) {
-        let body = stream::iter([Ok(Bytes::from_static(text.as_bytes()))]).boxed();
-        let stored = self.other.put(key, body, &Condition::None);
-        self.runtime.block_on(stored).expect("the server answers");
+        self.seed(key, text.into());
     }
 
     pub(crate) fn seed(&self, key: &str, bytes: Vec<u8>) {
@@ -65,12 +47,8 @@ impl S3 {
     }
 
     pub(crate) fn stored(&self, key: &str) -> String {
-        let read = async {
-            let blob = self.other.get(key, None, None).await?;
-            blob.body.try_collect::<Vec<Bytes>>().await
-        };
-        let pieces = self.runtime.block_on(read).expect("it is there");
-        String::from_utf8_lossy(&pieces.concat()).into_owned()
+        let bytes = self.runtime.block_on(self.server.backend.content(key));
+        String::from_utf8_lossy(&bytes).into_owned()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests FUSE mounts served by the real binaries. The tests run filesystem test suites and real
 //! programs, kill processes at random moments, and use unsuitable mount points and full disks.
 //!
-//! They need root and `/dev/fuse`. `cargo xtask ci` skips them on a machine that does not provide
+//! They need root and `/dev/fuse`. xtask skips them on a machine that does not provide
 //! these.
 
 mod drive;

@@ -16,8 +16,9 @@ use crate::real_tree::sample_repository;
 /// The line that the test prints after the last command of the tour.
 const FINISHED: &str = "the tour is over";
 
-/// The only commands of the README that no test runs, because they build and run the tests.
-const EXEMPT: [&str; 2] = ["cargo build", "cargo xtask ci"];
+/// The only commands of the README that no test runs, because they build the programs. `runs::readme`
+/// runs the script of the demo.
+const EXEMPT: [&str; 2] = ["cargo xtask demo", "cargo xtask test"];
 
 /// The README's block that starts a node in the foreground.
 const START_NODE: &str = "nexus-node\n";
@@ -103,6 +104,7 @@ impl ReadmeBlocks {
             .iter()
             .map(String::as_str)
             .map(without_exempt_commands)
+            .filter(|block| !block.is_empty())
             .partition(|block| block.contains("nexus run "));
         Self {
             with_runs,

@@ -2,7 +2,7 @@
 //! The kernel reports such an error once. Afterwards, reads return cached data that is not on the
 //! disk, and flushes succeed.
 //!
-//! These tests need root and loop devices. `cargo xtask ci` skips them on a machine that does not
+//! These tests need root and loop devices. xtask skips them on a machine that does not
 //! provide these.
 
 mod cluster;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::shell::{Cargo, run as command};
-use crate::{nemesis, rivals};
+use crate::{Options, nemesis, rivals};
 
 /// Builds the programs and the benchmark in release mode, and runs the benchmark. The first
 /// argument may name a single group: `bench mount` means `bench --only mount`. With no other
@@ -11,7 +11,8 @@ use crate::{nemesis, rivals};
 /// `bench peers` runs the program in `tests/peers` instead, `bench tenants` and `bench queue` the one in
 /// `tests/tenants`, and `bench scaling` and `bench sites` the one in `tests/nemesis`. With no other arguments,
 /// `bench cluster` ends with `bench scaling`.
-pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
+pub(crate) fn run(global: Options, arguments: &[String]) -> Result<()> {
+    let cargo = global.cargo();
     match arguments {
         [first, options @ ..] if first == "peers" => return peers(cargo, options),
         [first, options @ ..] if first == "tenants" => return tenants(cargo, "bench", options),
@@ -22,7 +23,7 @@ pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
         }
         [first] if first == "console" => {
             build_unless_given(cargo, &["--node"], &[])?;
-            return crate::console::measure();
+            return crate::console::measure(global);
         }
         _ => {}
     }

@@ -1,12 +1,14 @@
 //! The `console` command, which runs the JavaScript tools of the web console.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::Subcommand;
 
-use crate::setup::installed_program;
-use crate::shell::{Cargo, run};
+use crate::Options;
+use crate::setup::Setup;
+use crate::setup::tools::FOR_CONSOLE;
+use crate::shell::run;
 
-const FOLDER: &str = "crates/nexus-console";
+pub(crate) const FOLDER: &str = "crates/nexus-console";
 /// The bundled third-party libraries, and their licences.
 pub(crate) const VENDOR: &str = "crates/nexus-console/web/vendor";
 
@@ -20,34 +22,22 @@ pub(crate) enum Task {
     Screenshots,
 }
 
-pub(crate) fn perform(cargo: Cargo, task: &Task) -> Result<()> {
-    install()?;
+pub(crate) fn perform(options: Options, task: &Task) -> Result<()> {
+    Setup::start(FOR_CONSOLE, options)?.finish()?;
     match task {
         Task::Bundle => shell("node bundle.js"),
         Task::Format => shell("node_modules/.bin/biome check --write"),
         Task::Screenshots => {
-            cargo.run("build -p nexus-node -p nexus-cli")?;
+            options.cargo().run("build -p nexus-node -p nexus-cli")?;
             shell("NEXUS_PROGRAMS=$OLDPWD/target/debug node tests/screenshots.js")
         }
     }
 }
 
 /// Measures how quickly the views appear, with the programs of the release build.
-pub(crate) fn measure() -> Result<()> {
-    install()?;
+pub(crate) fn measure(options: Options) -> Result<()> {
+    Setup::start(FOR_CONSOLE, options)?.finish()?;
     shell("NEXUS_PROGRAMS=$OLDPWD/target/release node tests/bench.js")
-}
-
-/// Installs Chromium, and the packages of the lock file if that has changed.
-pub(crate) fn install() -> Result<()> {
-    installed_program("chromium")?;
-    installed_program("npm")?;
-    shell(
-        "cmp -s package-lock.json node_modules/installed.json || \
-         { npm ci --no-audit --no-fund --ignore-scripts --loglevel=error && \
-         cp package-lock.json node_modules/installed.json; }",
-    )
-    .context("npm could not install the console's tools; is the registry reachable?")
 }
 
 fn shell(script: &str) -> Result<()> {

@@ -153,6 +153,9 @@ fn lay_out(from: &Path, usr: &Path) -> Result<()> {
         [
             "-r".as_ref(),
             "README.md".as_ref(),
+            "CHANGELOG.md".as_ref(),
+            "CONTRIBUTING.md".as_ref(),
+            "SECURITY.md".as_ref(),
             "docs".as_ref(),
             "deploy".as_ref(),
             documents.as_os_str(),

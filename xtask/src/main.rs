@@ -7,20 +7,26 @@
 )]
 
 mod bench;
+mod builds;
 mod ci;
 mod conformance;
 mod console;
+mod demo;
+mod deployments;
 mod dist;
 mod docs;
+mod groups;
 mod nemesis;
+mod nextest;
 mod privileges;
 mod promises;
 mod relations;
+mod reports;
 mod rivals;
+mod runner;
 mod select;
 mod setup;
 mod shell;
-mod slowest;
 mod sources;
 mod subset;
 mod tidy;
@@ -29,7 +35,10 @@ mod workspace;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
+
+use builds::Build;
+use groups::Group;
 
 /// The project's development commands.
 #[derive(Parser)]
@@ -37,23 +46,55 @@ use clap::{Parser, Subcommand};
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Args, Clone, Copy)]
+struct Options {
     /// Refuse to change Cargo.lock. `CI=true` sets this.
     #[arg(long, global = true, env = "CI", value_parser = clap::builder::BoolishValueParser::new())]
     locked: bool,
+    /// Install missing system packages without asking, with apt-get and, if necessary, sudo.
+    #[arg(long, global = true)]
+    install: bool,
+    /// Fail if a test is skipped that this machine might run as root.
+    #[arg(long, global = true)]
+    strict: bool,
+}
+
+impl Options {
+    fn cargo(self) -> shell::Cargo {
+        shell::Cargo {
+            locked: self.locked,
+        }
+    }
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run every check that a change must pass: formatting, lints, tidy, bans and tests. Changes no source file.
-    Ci,
-    /// Install what the tests need, then build and run every test, or only those that a filter selects.
+    /// Build Nexus, and let it stage, show and drop a change to a project.
+    Demo {
+        /// The project, which stays as it is. The default is this checkout.
+        folder: Option<PathBuf>,
+    },
+    /// Run every check that a change must pass: lints and all test groups. Changes no source file.
+    Ci {
+        /// Leave out the groups that `cargo xtask test` runs.
+        #[arg(long)]
+        remaining: bool,
+    },
+    /// Run the test groups `core` and `mounts`, other groups, or the tests that a filter selects.
     Test {
+        /// The groups to run, separated by commas.
+        #[arg(long, value_delimiter = ',', value_name = "NAME")]
+        group: Vec<Group>,
         /// A crate (`nexus-fs`), a test target (`protocols`), a part of a test's name (`backup::`), or
         /// such a part within a crate or target (`nexus-fs/snapshots::`). A test runs if any filter selects it.
         filters: Vec<String>,
         /// Options for nextest, such as `--no-capture`.
         #[arg(last = true)]
-        options: Vec<String>,
+        nextest_options: Vec<String>,
     },
     /// Check the repository's rules that the compiler does not enforce.
     Tidy,
@@ -105,7 +146,7 @@ enum Command {
         #[arg(default_value = "100..5000")]
         seeds: String,
     },
-    /// Run the randomised tests for longer than `ci` does: the reference model, fsx on a mount, and faults of real nodes in a cluster.
+    /// Run the randomised tests for longer than `ci` does, and repeat whole suites in each deployment.
     Wide {
         /// The factor by which to multiply the amount of work.
         #[arg(default_value_t = 10)]
@@ -156,7 +197,7 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Install what the tests need into `.tools/`. This is quick if everything is already installed.
+    /// Install what all test groups need. Asks before it installs system packages.
     Setup,
 }
 
@@ -171,33 +212,39 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let cargo = shell::Cargo {
-        locked: arguments.locked,
-    };
+    let (options, cargo) = (arguments.options, arguments.options.cargo());
     match arguments.command {
-        Command::Ci => ci::everything(cargo),
-        Command::Test { filters, options } if filters.is_empty() => ci::test(cargo, &options),
-        Command::Test { filters, options } => subset::test(cargo, &filters, &options),
-        Command::Sim { seeds } => subset::simulation(cargo, &seeds),
-        Command::Wide { times } => subset::wide(cargo, times),
-        Command::Limits { program, items } => subset::limits(cargo, program, &items),
+        Command::Demo { folder } => demo::show(cargo, folder),
+        Command::Ci { remaining: false } => ci::check(options, Group::all().collect()),
+        Command::Ci { remaining: true } => ci::check(options, Group::of(Build::Full)),
+        Command::Test {
+            group,
+            filters,
+            nextest_options,
+        } => subset::test(options, group, &filters, &nextest_options),
+        Command::Sim { seeds } => subset::simulation(options, &seeds),
+        Command::Wide { times } => subset::wide(options, times),
+        Command::Limits { program, items } => subset::limits(options, program, &items),
         Command::Plugins => ci::plugins(cargo),
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Balance { arguments } => nemesis::run(cargo, "balance", &arguments),
         Command::Apart { arguments } => nemesis::run(cargo, "apart", &arguments),
         Command::Upgrade { arguments } => nemesis::run(cargo, "upgrade", &arguments),
-        Command::Console(task) => console::perform(cargo, &task),
+        Command::Console(task) => console::perform(options, &task),
         Command::Tidy => tidy::check(),
-        Command::Docs => docs::write(cargo),
+        Command::Docs => docs::write(options),
         Command::Promises { words } => promises::list(&words),
-        Command::Bench { arguments } => bench::run(cargo, &arguments),
+        Command::Bench { arguments } => bench::run(options, &arguments),
         Command::Soak { arguments } => bench::tenants(cargo, "soak", &arguments),
         Command::Dist { from } => dist::make(cargo, from),
         Command::Conformance => conformance::run(cargo),
         Command::Relations { folder } => relations::run(cargo, &folder),
         Command::Differential(worlds) => rivals::compare(cargo, &worlds),
         Command::Rivals => rivals::measure(cargo),
-        Command::Setup => setup::install(),
+        Command::Setup => {
+            let tools = groups::tools_of(&Vec::from_iter(Group::all()));
+            setup::Setup::start(&tools, options)?.finish()
+        }
     }
 }

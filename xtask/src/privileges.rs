@@ -1,73 +1,67 @@
 //! Detects which tests cannot run because the machine does not grant the privileges that they need.
 
-use crate::shell::{Steps, succeeds};
+use crate::shell::{output, succeeds};
 
-/// Returns a nextest filter for the tests that the current machine can run, and lists the skipped
-/// groups in the report.
-pub(crate) fn runnable_tests(steps: &mut Steps) -> String {
-    let mut filter = "all()".to_owned();
-    for tests in NEEDY.iter().filter(|tests| !(tests.can_run)()) {
-        steps.left_out(tests.name, tests.why);
-        filter = format!("{filter} & not({})", tests.filter);
-    }
-    filter
+/// A privilege that the tests do not have.
+pub(crate) struct Lack {
+    /// The nextest filter for the tests that need it.
+    pub(crate) tests: &'static str,
+    pub(crate) reason: String,
+    /// Whether the machine might grant it to another user. Only root can tell that it does not.
+    pub(crate) is_avoidable: bool,
 }
 
-/// A group of tests that needs special privileges.
-struct NeedyTests {
+struct Privilege {
     name: &'static str,
-    can_run: fn() -> bool,
-    /// The reason that the report gives when the group is skipped.
-    why: &'static str,
-    /// The nextest filter that selects exactly this group.
-    filter: &'static str,
+    /// A shell script that succeeds if the privilege is granted.
+    probe: &'static str,
+    tests: &'static str,
 }
 
-const NEEDY: [NeedyTests; 3] = [
-    NeedyTests {
-        name: "mount",
-        can_run: can_mount,
-        why: "this machine does not allow FUSE mounts; the tests need root and /dev/fuse",
-        filter: "binary(mount)|package(nexus-node)&test(mount)|package(nexus-tests)&test(/^mount::/)",
+const PRIVILEGES: [Privilege; 5] = [
+    Privilege {
+        name: "root, /dev/fuse and the permission to mount",
+        probe: ": <>/dev/fuse && unshare --mount true",
+        tests: "binary(mount) | package(nexus-node) & test(/^command::.*mount/) \
+                | binary(main) & test(/^(marker|mount|runs::on_node)::/)",
     },
-    NeedyTests {
-        name: "runs",
-        can_run: can_make_sandboxes,
-        why: "this machine does not allow `nexus run` to isolate a command; the tests need \
-             root, /dev/fuse and user namespaces",
-        filter: "package(nexus-tests)&test(/^(runs|marker)::/)",
+    Privilege {
+        name: "/dev/fuse and user namespaces",
+        probe: ": <>/dev/fuse && unshare --map-root-user --pid --fork --mount-proc true",
+        tests: "binary(main) & test(/^(marker|mount::sandboxes|runs)::/)",
     },
-    NeedyTests {
-        name: "writeback",
-        can_run: can_make_disks,
-        why: "this machine does not allow creating disks that fail; the tests need root, loop \
-             devices and mkfs.ext4",
-        filter: "package(nexus-tests)&test(/^writeback::/)",
+    Privilege {
+        name: "root, to change the user or set up a disk or network",
+        probe: "unshare --mount --net true",
+        tests: "binary(main) & (test(/^runs::network::/) | test(runs::limits::memory_and_processes) \
+                | test(/^runs::borders::(every_way|another_user)/) | test(may_be_on_another_disk) \
+                | test(/^runs::trouble::(what_keeps|a_full_disk)/))",
+    },
+    Privilege {
+        name: "user namespaces, to create a small disk",
+        probe: "unshare --map-root-user --mount mount -t tmpfs probe /mnt",
+        tests: "binary(main) & test(/^faults::(way_out::|full_disk::a_full_disk_is_told)/)",
+    },
+    Privilege {
+        name: "root and loop devices, to create a disk that fails",
+        probe: r#"file=$(mktemp) && trap 'rm "$file"' EXIT && truncate -s 1M "$file" &&
+            unshare --mount true && device=$(losetup --find --show "$file") && losetup --detach "$device""#,
+        tests: "binary(main) & test(/^writeback::/)",
     },
 ];
 
-/// Returns whether FUSE mounts are possible. A container may lack both `/dev/fuse` and the
-/// permission to mount.
-pub(crate) fn can_mount() -> bool {
-    let device = std::fs::OpenOptions::new()
-        .read(true)
-        .write(true)
-        .open("/dev/fuse");
-    device.is_ok() && succeeds("unshare", ["--mount", "true"])
+pub(crate) fn lacking() -> Vec<Lack> {
+    let lacking = PRIVILEGES
+        .iter()
+        .filter(|it| !succeeds("sh", ["-c", it.probe]));
+    let lack = |privilege: &Privilege| Lack {
+        tests: privilege.tests,
+        reason: format!("the tests need {}", privilege.name),
+        is_avoidable: !is_root(),
+    };
+    lacking.map(lack).collect()
 }
 
-fn can_make_sandboxes() -> bool {
-    can_mount()
-        && succeeds(
-            "unshare",
-            ["--map-root-user", "--pid", "--fork", "--mount-proc", "true"],
-        )
-}
-
-/// Returns whether a file can be formatted and mounted as a loop device.
-fn can_make_disks() -> bool {
-    let script = r#"file=$(mktemp) && trap 'rm "$file"' EXIT
-        truncate -s 4M "$file" && mkfs.ext4 -q "$file" && mount -o loop "$file" /mnt"#;
-    // The mount disappears with its namespace, and the loop device with the mount.
-    succeeds("unshare", ["--mount", "sh", "-c", script])
+pub(crate) fn is_root() -> bool {
+    output("id", ["-u"]).is_ok_and(|id| id.trim() == "0")
 }

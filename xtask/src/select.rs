@@ -4,46 +4,40 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail, ensure};
 
+use crate::builds::{Build, PROGRAMS};
 use crate::sources::{self, Read, is_name};
 use crate::workspace::{Package, Target, Workspace};
 
-/// The programs that any end-to-end test may start.
-pub(crate) const PROGRAMS: [&str; 2] = ["nexus", "nexus-node"];
-
-/// The package of the end-to-end tests.
+/// The package of the end-to-end tests, whose library starts the programs.
 const END_TO_END: &str = "nexus-tests";
-
-/// The tests of the server, some of which start those programs too.
-const PROTOCOLS: &str = "protocols";
 
 /// The module of those tests that starts the programs in `tests/released`.
 const RELEASED: &str = "released::";
 
-/// The module in which a crate runs its tests again on a real node, below zone mounts.
-const BELOW_MOUNTS: &str = "below_mounts::";
+/// Targets, each as the name of its package and its cargo option.
+type Targets = BTreeSet<(String, String)>;
 
-/// Cargo resolves features from the selected packages. This package enables every feature that
-/// `--workspace` does. It has no library, so `--lib` builds nothing from it.
-pub(crate) const ALL_FEATURES: &str = "-p nexus-features";
-
-/// The targets and tests that a list of filters selects. Every build uses the features of the whole
-/// workspace.
+/// The targets and tests that a list of filters selects.
 #[derive(Debug, Default)]
 pub(crate) struct Selection {
-    /// `-p` options for the libraries whose unit tests run.
-    libraries: BTreeSet<String>,
-    /// Options for the other targets whose tests run.
-    targets: BTreeSet<String>,
-    /// Options for the programs that those tests start.
-    programs: BTreeSet<String>,
-    /// `-p` options for the libraries whose doctests run.
-    doctests: BTreeSet<String>,
+    /// The libraries whose unit tests run.
+    libraries: Targets,
+    /// The other targets whose tests run.
+    targets: Targets,
+    /// The programs that those tests start.
+    programs: Targets,
+    /// The libraries whose doctests run.
+    doctests: Targets,
     /// Nextest filters; a test runs if any of them matches.
     tests: BTreeSet<String>,
 }
 
 impl Selection {
-    pub(crate) fn new(filters: &[&str], workspace: &Workspace, read: Read<'_>) -> Result<Self> {
+    pub(crate) fn new(
+        filters: &[impl AsRef<str>],
+        workspace: &Workspace,
+        read: Read<'_>,
+    ) -> Result<Self> {
         let mut selection = Self::default();
         // The names of each target's tests, by its root file. A target is scanned at most once.
         let mut scanned = BTreeMap::new();
@@ -57,7 +51,7 @@ impl Selection {
                 .collect()
         };
         for filter in filters {
-            selection.add(filter, workspace, &mut tests)?;
+            selection.add(filter.as_ref(), workspace, &mut tests)?;
         }
         Ok(selection)
     }
@@ -77,7 +71,8 @@ impl Selection {
                 continue;
             }
             if target.doctest && part.is_empty() {
-                self.doctests.insert(format!("-p {}", package.name));
+                self.doctests
+                    .insert((package.name.clone(), "--doc".to_owned()));
                 found = true;
             }
             if !target.test {
@@ -89,8 +84,8 @@ impl Selection {
             }
             found = true;
             self.add_target(package, target, part);
-            let reruns = names.iter().any(|name| name.starts_with(BELOW_MOUNTS));
-            if package.name == END_TO_END || target.name == PROTOCOLS || reruns {
+            let has_harness = package.dependencies.iter().any(|it| it.name == END_TO_END);
+            if target.kind() == "test" && (has_harness || package.name == END_TO_END) {
                 let released = names.iter().any(|name| name.starts_with(RELEASED));
                 self.add_programs(workspace, released);
             }
@@ -115,8 +110,8 @@ impl Selection {
             part => format!("binary_id(={binary}) & test(~{part})"),
         });
         match target.kind() {
-            "lib" => self.libraries.insert(format!("-p {package}")),
-            _ => self.targets.insert(target.option()),
+            "lib" => self.libraries.insert((package.clone(), "--lib".to_owned())),
+            _ => self.targets.insert((package.clone(), target.option())),
         };
     }
 
@@ -125,35 +120,52 @@ impl Selection {
             let is_started =
                 PROGRAMS.contains(&target.name.as_str()) || released && package.is_released();
             if target.kind() == "bin" && is_started {
-                self.programs.insert(target.option());
+                self.programs
+                    .insert((package.name.clone(), target.option()));
             }
         }
     }
 
-    /// Returns the `cargo build` options for the programs that the tests start. The options also
-    /// name the integration tests, so that those build in parallel and cargo enables the features
-    /// of dev-dependencies.
-    pub(crate) fn programs(&self) -> Option<String> {
-        let programs = joined(&self.programs)?;
-        let tests = self
-            .targets
+    /// Returns whether some of the tests may exist only in the full build.
+    pub(crate) fn needs_full_build(&self) -> bool {
+        let mut all = self
+            .libraries
             .iter()
-            .filter(|option| option.starts_with("--test "));
-        Some(format!("--workspace {programs} {}", joined(tests)?))
+            .chain(&self.targets)
+            .chain(&self.doctests);
+        all.any(|(package, _)| Build::Full.has(package))
+    }
+
+    /// Returns the `cargo build` options for the programs that the tests start. The options also
+    /// name the integration tests, so that those build in parallel.
+    pub(crate) fn programs(&self, build: Build) -> Option<String> {
+        let tests = self.targets.iter().filter(|it| it.1.starts_with("--test "));
+        options(build, self.programs.iter().chain(tests)).filter(|_| !self.programs.is_empty())
     }
 
     /// Returns the options for each `cargo test` invocation. `--lib` applies to every selected
     /// package, so the libraries need a separate invocation.
-    pub(crate) fn builds(&self) -> Vec<String> {
-        let targets = joined(&self.targets).map(|targets| format!("--workspace {targets}"));
-        let libraries = joined(&self.libraries);
-        let libraries = libraries.map(|packages| format!("{packages} {ALL_FEATURES} --lib"));
-        targets.into_iter().chain(libraries).collect()
+    pub(crate) fn builds(&self, build: Build) -> Vec<String> {
+        let both = [&self.targets, &self.libraries].into_iter();
+        both.filter_map(|it| options(build, it)).collect()
     }
 
     /// Returns the `cargo test` options for the doctests of the crates that were selected in full.
-    pub(crate) fn doctests(&self) -> Option<String> {
-        joined(&self.doctests).map(|packages| format!("{packages} {ALL_FEATURES} --doc"))
+    pub(crate) fn doctests(&self, build: Build) -> Option<String> {
+        let is_new = |it: &&(String, String)| build == Build::Default || !Build::Default.has(&it.0);
+        options(build, self.doctests.iter().filter(is_new))
+    }
+
+    /// Selects only the doctests, of every crate. With `--workspace --doc`, cargo would also search
+    /// the libraries that set `doctest = false`.
+    pub(crate) fn all_doctests(workspace: &Workspace) -> Self {
+        let tested = workspace.targets().filter(|(_, target)| target.doctest);
+        Self {
+            doctests: tested
+                .map(|(package, _)| (package.name.clone(), "--doc".to_owned()))
+                .collect(),
+            ..Self::default()
+        }
     }
 
     /// Returns the nextest filter for the selected tests.
@@ -201,10 +213,16 @@ fn scopes(workspace: &Workspace) -> String {
     )
 }
 
-/// Joins the options with spaces. Returns `None` if there are none.
-fn joined<'a>(options: impl IntoIterator<Item = &'a String>) -> Option<String> {
-    let options: Vec<_> = options.into_iter().map(String::as_str).collect();
-    (!options.is_empty()).then(|| options.join(" "))
+/// Returns the cargo options for those of the targets that `build` has, if there are any.
+fn options<'a>(
+    build: Build,
+    targets: impl IntoIterator<Item = &'a (String, String)>,
+) -> Option<String> {
+    let targets = targets.into_iter().filter(|it| build.has(&it.0));
+    let (packages, targets): (BTreeSet<_>, BTreeSet<_>) = targets
+        .map(|(package, target)| (format!("-p {package}"), target.clone()))
+        .unzip();
+    (!targets.is_empty()).then(|| Vec::from_iter(packages.into_iter().chain(targets)).join(" "))
 }
 
 #[cfg(test)]

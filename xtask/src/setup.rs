@@ -1,456 +1,201 @@
-//! The `setup` command, which installs the tools that the tests need, into `.tools/` or with
-//! apt-get.
+//! Installs the tools that tests need. They go into `.tools/`, except for system packages, which are
+//! installed only with the user's consent.
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::io::{IsTerminal, stdin};
+use std::path::PathBuf;
+use std::thread::JoinHandle;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail, ensure};
 
-use crate::privileges::can_mount;
-use crate::shell::{Steps, output, root, run, succeeds};
+use crate::Options;
+use crate::privileges::is_root;
+use crate::shell::{root, run, succeeds};
+pub(crate) use local::{models, nextest, python_builder};
+use tools::Tool;
 
-/// The test runner. A version on the `PATH` is used if it can read `.config/nextest.toml`.
-const NEXTEST: &str = "cargo-nextest@0.9.143";
+mod local;
+pub(crate) mod tools;
 
-/// The published Python client, which must work unmodified with the JSON-RPC server.
-const PYTHON_CLIENT: &str = "nexus-fs-python==0.1.4";
-
-/// The pinned packages of `.tools/clients`, and their installer, which is much faster than pip.
-const CLIENTS: &str = "clients/requirements.txt";
-const UV: &str = "uv==0.14.0";
-
-const PYTHON_PACKAGE_IS_THERE: &str = "import importlib.metadata as m, sys; \
-     name, version = sys.argv[1].split('=='); sys.exit(m.version(name) != version)";
-
-/// The tools that generate clients from `openapi.json`: one for Python, and one for TypeScript with
-/// its runtime library.
-const PYTHON_GENERATOR: &str = "openapi-python-client==0.29.1";
-const TYPESCRIPT_GENERATOR: [(&str, &str); 2] = [
-    ("openapi-typescript", "7.13.0"),
-    ("openapi-fetch", "0.17.0"),
-];
-
-/// The version of Azurite, the Azure Blob Storage emulator that the Azure driver's tests start.
-const AZURITE: &str = "3.35.0";
-
-/// The version of the OpenID Connect provider that the sign-in tests use. Version 9 requires
-/// Node.js 22.
-const OIDC_PROVIDER: &str = "8.8.1";
-
-/// The published libraries that verify Standard Webhooks signatures.
-const PYTHON_VERIFIER: &str = "standardwebhooks==1.1.0";
-const NODE_VERIFIER: &str = "1.1.1";
-
-/// An S3 client from conda-forge. Debian's version predates its present AWS SDK.
-const RCLONE: &str = "rclone=1.73.3";
-
-/// The filesystem test suites that the mount tests run.
-const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
-
-/// The programs that the mount tests use. Each has the same name as its Debian package.
-const PROGRAMS: [&str; 4] = ["curl", "make", "npm", "rsync"];
-
-/// The programs that the tests of network rules use, each with the argument that prints its version
-/// and with its Debian package. This package of the ssh server starts no service.
-const NETWORK_PROGRAMS: [(&str, &str, &str); 3] = [
-    ("openssl", "version", "openssl"),
-    ("ssh", "-V", "openssh-client"),
-    ("/usr/sbin/dropbear", "-V", "dropbear-bin"),
-];
-
-/// Runs `work` and the step "setup" at the same time, since much of setup is waiting for downloads.
-pub(crate) fn beside(steps: &mut Steps, work: impl FnOnce(&mut Steps)) {
-    std::thread::scope(|scope| {
-        let setup = scope.spawn(install);
-        work(steps);
-        steps.step("setup", || {
-            setup
-                .join()
-                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        });
-    });
+/// Returns the folder `.tools`.
+pub(crate) fn folder() -> PathBuf {
+    root().join(".tools")
 }
 
-/// Installs the missing tools. Checking a tool that is already installed takes one command.
-pub(crate) fn install() -> Result<()> {
-    let tools = root().join(".tools");
-    std::fs::create_dir_all(&tools).context("could not create .tools")?;
-    // Two commands that install the same tool at once would damage it.
-    let lock = std::fs::File::open(&tools)?;
+/// An installation in the background, since much of it is waiting for downloads.
+pub(crate) struct Setup(Option<JoinHandle<Result<()>>>);
+
+impl Setup {
+    /// Starts to install those of `tools` that are missing, after asking for any consent.
+    pub(crate) fn start(tools: &[Tool], options: Options) -> Result<Self> {
+        let missing = ask(tools, options)?;
+        if !missing.packages.is_empty() && !is_root() {
+            // The output of the build would hide a later prompt for the password.
+            run("sudo", ["true"]).with_context(|| missing.describe())?;
+        }
+        let tools = tools.to_vec();
+        Ok(Self(Some(std::thread::spawn(move || install(&tools)))))
+    }
+
+    /// Waits for the installation, unless that has been done.
+    pub(crate) fn finish(&mut self) -> Result<()> {
+        let ended = self.0.take().map_or(Ok(Ok(())), JoinHandle::join);
+        ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+}
+
+/// Finds the missing tools. If they change the system, fails unless the user agrees.
+fn ask(tools: &[Tool], options: Options) -> Result<Missing> {
+    let missing = Missing::of(tools);
+    let lacks_apt = !missing.packages.is_empty() && !succeeds("apt-get", ["--version"]);
+    if lacks_apt || !missing.by_hand.is_empty() {
+        bail!(
+            "{}Install them, and run this command again.",
+            missing.describe()
+        );
+    }
+    if options.install || missing.packages.is_empty() && missing.outside.is_empty() {
+        return Ok(missing);
+    }
+    let mut answer = String::new();
+    if stdin().is_terminal() {
+        eprint!("{}Install them now, as root? [y/N] ", missing.describe());
+        stdin().read_line(&mut answer)?;
+    }
+    ensure!(
+        ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()),
+        "{}Install them, or add `--install` to let this command do so.",
+        missing.describe()
+    );
+    Ok(missing)
+}
+
+#[derive(Default)]
+struct Missing {
+    /// The names of Debian packages.
+    packages: BTreeSet<&'static str>,
+    /// What cannot be installed from here.
+    by_hand: BTreeSet<&'static str>,
+    /// The tools that have a folder of their own, and those folders that are outside the checkout.
+    local: Vec<local::Local>,
+    outside: Vec<PathBuf>,
+}
+
+impl Missing {
+    fn of(tools: &[Tool]) -> Self {
+        let (mut missing, mut seen) = (Self::default(), Vec::new());
+        for &tool in tools {
+            missing.add(tool, &mut seen);
+        }
+        missing
+    }
+
+    fn add(&mut self, tool: Tool, seen: &mut Vec<Tool>) {
+        if seen.contains(&tool) {
+            return;
+        }
+        seen.push(tool);
+        match tool {
+            Tool::Package(name, probe) if !has(probe) => _ = self.packages.insert(name),
+            Tool::ByHand(name, probe) if !has(probe) => _ = self.by_hand.insert(name),
+            Tool::Local(local) if !local.is_installed() => {
+                local.needs().iter().for_each(|&it| self.add(it, seen));
+                self.outside
+                    .extend(Some(local.folder()).filter(|it| !it.starts_with(root())));
+                self.local.push(local);
+            }
+            _ => {}
+        }
+    }
+
+    /// Lists everything that is missing outside the checkout.
+    fn describe(&self) -> String {
+        let mut text = "these tools are missing:\n".to_owned();
+        if !self.packages.is_empty() {
+            text += &format!(
+                "  system packages, by their names in Debian: {}\n",
+                self.package_names()
+            );
+        }
+        text.extend(self.by_hand.iter().map(|it| format!("  {it}\n")));
+        text.extend(
+            self.outside
+                .iter()
+                .map(|it| format!("  {}\n", it.display())),
+        );
+        text
+    }
+
+    fn package_names(&self) -> String {
+        Vec::from_iter(self.packages.iter().copied()).join(" ")
+    }
+}
+
+/// Installs as much as it can, and reports all failures together.
+fn install(tools: &[Tool]) -> Result<()> {
+    std::fs::create_dir_all(folder()).context("could not create .tools")?;
+    // Two installations of the same tool at once would damage it.
+    let lock = std::fs::File::open(folder())?;
     lock.lock().context("could not lock .tools")?;
-    nextest()?;
-    python_package(&tools.join("python"), PYTHON_CLIENT)
-        .with_context(|| format!("{PYTHON_CLIENT} is missing; the JSON-RPC test needs it"))?;
-    clients(&tools).with_context(|| format!("could not install the packages of {CLIENTS}"))?;
-    ripgrep(&tools).context("ripgrep is missing; the grep tests compare their results with it")?;
-    installed_program("curl")
-        .context("curl is missing; the tests of released HTTP routes need it")?;
-    installed_program("strace").context("strace is missing; the tests of flushes need it")?;
-    models().context("the embedding models are missing; the semantic search tests need them")?;
-    if !succeeds("tesseract", ["--version"]) {
-        apt_install("tesseract-ocr").context("tesseract is missing; the OCR tests need it")?;
+    let (missing, mut failures) = (Missing::of(tools), Vec::new());
+    if !missing.packages.is_empty() {
+        let install = format!(
+            "install --no-install-recommends --yes {}",
+            missing.package_names()
+        );
+        failures.extend(apt("update").and_then(|()| apt(&install)).err());
     }
-    redis().context("Redis is missing; the tests of nexus-driver-redis need it")?;
-    installed_server("nats-server")
-        .context("nats-server is missing; the tests of nexus-driver-nats need it")?;
-    postgres().context("PostgreSQL is missing; the tests of nexus-driver-sql need it")?;
-    pgvector(&tools).context("pgvector is missing; the tests of search on PostgreSQL need it")?;
-    installed_server("pgbouncer")
-        .context("PgBouncer is missing; the tests of nexus-driver-sql need it")?;
-    npm_package(&tools, "azurite", AZURITE).with_context(|| {
-        format!("azurite {AZURITE} is missing; the tests of nexus-driver-azure need it")
-    })?;
-    npm_package(&tools, "oidc-provider", OIDC_PROVIDER).with_context(|| {
-        format!("oidc-provider {OIDC_PROVIDER} is missing; the sign-in tests need it")
-    })?;
-    let verifying = "standardwebhooks is missing; the webhook signature tests need it";
-    python_package(&tools.join("python"), PYTHON_VERIFIER).context(verifying)?;
-    npm_package(&tools, "standardwebhooks", NODE_VERIFIER).context(verifying)?;
-    let generating =
-        "an OpenAPI client generator is missing; the tests of generated clients need it";
-    python_package(&tools.join("openapi"), PYTHON_GENERATOR).context(generating)?;
-    for (name, version) in TYPESCRIPT_GENERATOR {
-        npm_package(&tools, name, version).context(generating)?;
-    }
-    rclone(&tools).context("rclone is missing; the tests of the S3 gateway need it")?;
-    sftp_server().context("a package that the tests of SFTP stores need is missing")?;
-    crate::console::install().context("a tool that the tests of the console need is missing")?;
-    if can_mount() {
-        mount_tools(&tools).context("a tool that the mount tests need is missing")?;
-    }
+    failures.extend(missing.local.iter().filter_map(|it| it.install().err()));
+    let failures = Vec::from_iter(failures.iter().map(|it| format!("{it:#}")));
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
 
-/// Returns the path of nextest, after installing it into `.tools` if it is missing or too old.
-pub(crate) fn nextest() -> Result<PathBuf> {
-    let tools = root().join(".tools");
-    let ours = tools.join("bin/cargo-nextest");
-    let usable = |program: &&Path| succeeds(program, ["nextest", "show-config", "version"]);
-    if let Some(program) = [&*ours, Path::new("cargo-nextest")]
-        .into_iter()
-        .find(usable)
-    {
-        return Ok(program.to_owned());
-    }
-    println!("{NEXTEST}: installing into .tools");
-    // A debug build is enough: nextest mostly waits for tests, and an optimised build takes much
-    // longer.
-    cargo_install(&tools, &["--debug", "--no-default-features", NEXTEST])
-        .with_context(|| format!("cargo could not install {NEXTEST}, which runs the tests"))?;
-    Ok(ours)
-}
-
-/// Downloads the embedding models into `.tools/models`.
-pub(crate) fn models() -> Result<()> {
-    let (tools, script) = (root().join(".tools"), root().join("deploy/fetch-model.sh"));
-    let python = tools.join("python/bin/python");
-    if !python.exists() {
-        create_venv(&tools.join("python"))?;
-    }
-    ["minilm", "wordllama"].into_iter().try_for_each(|model| {
-        let folder = tools.join("models").join(model);
-        let python = format!("PYTHON={}", python.display());
-        run(
-            "env",
-            [python.as_ref(), script.as_path(), model.as_ref(), &folder],
-        )
-    })
-}
-
-/// Makes the Python environment `.tools/clients` match its requirements.
-fn clients(tools: &Path) -> Result<()> {
-    python_package(&tools.join("python"), UV)?;
-    let uv = |arguments: &str| run(tools.join("python/bin/uv"), arguments.split(' '));
-    if !succeeds(tools.join("clients/bin/python"), ["--version"]) {
-        uv("venv --quiet --clear --python .tools/python .tools/clients")?;
-    }
-    uv(&format!(
-        "pip sync --quiet --python .tools/clients {CLIENTS}"
-    ))
-}
-
-/// Returns a Python interpreter that can build the Python package, without installing the test tools.
-pub(crate) fn python_builder() -> Result<PathBuf> {
-    let pinned = std::fs::read_to_string(root().join(CLIENTS))?;
-    let backend = pinned.lines().find(|line| line.starts_with("flit-core=="));
-    let backend = backend.with_context(|| format!("{CLIENTS} does not list flit-core"))?;
-    let venv = root().join(".tools/python");
-    python_package(&venv, backend)?;
-    Ok(venv.join("bin/python"))
-}
-
-fn python_package(venv: &Path, package: &str) -> Result<()> {
-    let python = venv.join("bin/python");
-    if succeeds(&python, ["-c", PYTHON_PACKAGE_IS_THERE, package]) {
-        println!("{package}: already installed");
-        return Ok(());
-    }
-    println!("{package}: installing into .tools");
-    if !succeeds(&python, ["-m", "pip", "--version"]) {
-        create_venv(venv)?;
-    }
-    run(
-        &python,
-        [
-            "-m",
-            "pip",
-            "install",
-            "--quiet",
-            "--disable-pip-version-check",
-            package,
-        ],
+/// Returns whether a shell command succeeds. Debian has `/usr/sbin` only on root's `PATH`.
+fn has(probe: &str) -> bool {
+    succeeds(
+        "sh",
+        ["-c", &format!("PATH=$PATH:/usr/sbin:/sbin; {probe}")],
     )
-    .context("pip could not install it; is the package index reachable?")
 }
 
-fn create_venv(venv: &Path) -> Result<()> {
-    let create = || {
-        run(
-            "python3",
-            [
-                Path::new("-m"),
-                Path::new("venv"),
-                Path::new("--clear"),
-                venv,
-            ],
-        )
-    };
-    // Debian ships the `venv` module in a separate package.
-    create()
-        .or_else(|_| apt_install("python3-venv").and_then(|()| create()))
-        .context(
-            "python3 -m venv failed; install Python 3 with its venv module \
-         (Debian: apt-get install python3 python3-venv) and run `cargo xtask setup` again",
-        )
+fn apt(arguments: &str) -> Result<()> {
+    let line =
+        format!("env DEBIAN_FRONTEND=noninteractive apt-get -qq -o=Dpkg::Use-Pty=0 {arguments}");
+    run(if is_root() { "env" } else { "sudo" }, line.split(' '))
 }
 
-fn ripgrep(tools: &Path) -> Result<()> {
-    if succeeds(tools.join("bin/rg"), ["--version"]) || succeeds("rg", ["--version"]) {
-        println!("ripgrep: already installed");
-        return Ok(());
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::builds::Build;
+    use crate::groups::{Group, tools_of};
+
+    #[test]
+    fn everything_missing_is_listed_at_once() {
+        let missing = Missing::of(&[
+            Tool::Package("b", "false"),
+            Tool::Package("present", "true"),
+            Tool::ByHand("c, from its site", "false"),
+            Tool::Package("a", "no-such-program"),
+        ]);
+        assert!(
+            missing
+                .describe()
+                .ends_with("Debian: a b\n  c, from its site\n")
+        );
     }
-    println!("ripgrep: installing");
-    apt_install("ripgrep")
-        .or_else(|_| cargo_install(tools, &["ripgrep@15.2.0"]))
-        .context(
-            "neither apt-get nor cargo could install it; put `rg` on the PATH and run \
-         `cargo xtask setup` again",
-        )
-}
 
-/// Installs Redis unless Redis or Valkey is already installed.
-fn redis() -> Result<()> {
-    if succeeds("valkey-server", ["--version"]) {
-        println!("valkey-server: already installed");
-        return Ok(());
-    }
-    installed_program("redis-server")
-}
-
-/// Installs a server program if it is missing. Also looks in `/usr/sbin`, which Debian puts only on
-/// root's `PATH`.
-fn installed_server(name: &str) -> Result<()> {
-    if succeeds(Path::new("/usr/sbin").join(name), ["--version"]) {
-        println!("{name}: already installed");
-        return Ok(());
-    }
-    installed_program(name)
-}
-
-/// Installs PostgreSQL if it is missing. Debian installs the server's programs outside the `PATH`.
-fn postgres() -> Result<()> {
-    let mut versions = Path::new("/usr/lib/postgresql")
-        .read_dir()
-        .into_iter()
-        .flatten()
-        .flatten();
-    if versions.any(|version| version.path().join("bin/initdb").exists())
-        || succeeds("initdb", ["--version"])
-    {
-        println!("postgresql: already installed");
-        return Ok(());
-    }
-    println!("postgresql: installing");
-    apt_install("postgresql")
-}
-
-/// Installs pgvector 0.8 or later for the system's PostgreSQL, or else with a PostgreSQL of its own.
-fn pgvector(tools: &Path) -> Result<()> {
-    // Root's tests run the server as `nobody`, who may have no access to the repository.
-    let tools = if is_root()? {
-        Path::new("/opt/nexus-tools")
-    } else {
-        tools
-    };
-    let folder = tools.join("pgvector");
-    let versions = Path::new("/usr/lib/postgresql")
-        .read_dir()
-        .into_iter()
-        .flatten()
-        .flatten();
-    let version = versions
-        .map(|version| version.file_name())
-        .max()
-        .unwrap_or_default();
-    let extensions = Path::new("/usr/share/postgresql")
-        .join(&version)
-        .join("extension");
-    let (system, complete) = (
-        extensions.join("vector--0.7.4--0.8.0.sql"),
-        folder.join("complete"),
-    );
-    if system.exists() || complete.exists() {
-        println!("pgvector: already installed");
-        return Ok(());
-    }
-    println!("pgvector: installing");
-    if apt_install(&format!("postgresql-{}-pgvector", version.display())).is_ok() && system.exists()
-    {
-        return Ok(());
-    }
-    conda_environment(&folder, "postgresql pgvector=0.8")
-}
-
-/// Installs an SFTP server that the tests can run for a user of their own. No service is started.
-fn sftp_server() -> Result<()> {
-    for (file, package) in [
-        ("/usr/sbin/dropbear", "dropbear-bin"),
-        ("/usr/lib/sftp-server", "openssh-sftp-server"),
-        ("/usr/share/doc/libnss-wrapper", "libnss-wrapper"),
-    ] {
-        if !Path::new(file).exists() {
-            apt_install(package)?;
+    #[test]
+    fn the_readme_names_every_tool_of_the_default_groups() {
+        let readme = include_str!("../../README.md");
+        let line = readme
+            .lines()
+            .find(|it| it.contains("apt install"))
+            .unwrap();
+        for tool in tools_of(&Group::of(Build::Default)) {
+            let is_named = matches!(tool, Tool::Package(name, _) if line.contains(name));
+            assert!(is_named, "{tool:?}");
         }
     }
-    Ok(())
-}
-
-fn rclone(tools: &Path) -> Result<()> {
-    let folder = tools.join("rclone");
-    if std::fs::read_to_string(folder.join("complete")).is_ok_and(|it| it == RCLONE) {
-        println!("{RCLONE}: already installed");
-        return Ok(());
-    }
-    conda_environment(&folder, RCLONE)
-}
-
-/// Installs packages from conda-forge into a new folder, and then lists them in its file `complete`.
-fn conda_environment(folder: &Path, packages: &str) -> Result<()> {
-    println!(
-        "{packages}: installing from conda-forge into {}",
-        folder.display()
-    );
-    if folder.exists() {
-        std::fs::remove_dir_all(folder).context("could not remove an earlier installation")?;
-    }
-    let create = format!(
-        "create --quiet --yes --override-channels --channel conda-forge {packages} --prefix"
-    );
-    run("micromamba", create.split(' ').map(Path::new).chain([folder])).context(
-        "micromamba could not install it; put `micromamba` on the PATH and run `cargo xtask setup` again",
-    )?;
-    Ok(std::fs::write(folder.join("complete"), packages)?)
-}
-
-fn is_root() -> Result<bool> {
-    Ok(output("id", ["-u"])?.trim() == "0")
-}
-
-fn npm_package(tools: &Path, name: &str, version: &str) -> Result<()> {
-    let folder = tools.join(name);
-    let package = folder.join(format!("node_modules/{name}/package.json"));
-    let wanted = format!("\"version\": \"{version}\"");
-    if std::fs::read_to_string(package).is_ok_and(|package| package.contains(&wanted)) {
-        println!("{name} {version}: already installed");
-        return Ok(());
-    }
-    installed_program("npm")?;
-    println!("{name} {version}: installing into .tools");
-    let install = [
-        "install",
-        "--no-audit",
-        "--no-fund",
-        "--loglevel=error",
-        "--prefix",
-    ];
-    let package = format!("{name}@{version}");
-    let arguments = install.iter().map(Path::new);
-    run("npm", arguments.chain([&*folder, Path::new(&package)]))
-        .context("npm could not install it; is the registry reachable?")
-}
-
-fn mount_tools(tools: &Path) -> Result<()> {
-    for (name, version) in SUITES {
-        suite(tools, name, version).with_context(|| {
-            format!("cargo could not install {name} {version}; is the registry reachable?")
-        })?;
-    }
-    for program in PROGRAMS {
-        installed_program(program).with_context(|| {
-            format!("apt-get could not install it; put `{program}` on the PATH and run `cargo xtask setup` again")
-        })?;
-    }
-    for (program, version, package) in NETWORK_PROGRAMS {
-        if !succeeds(program, [version]) {
-            apt_install(package).with_context(|| {
-                format!("`{program}` is missing; the tests of network rules need it")
-            })?;
-        }
-    }
-    if !succeeds("ip", ["-V"]) {
-        apt_install("iproute2")
-            .context("`ip` is missing; the tests need it to connect two network namespaces")?;
-    }
-    Ok(())
-}
-
-fn suite(tools: &Path, name: &str, version: &str) -> Result<()> {
-    let program = tools.join("bin").join(name);
-    let is_there = succeeds(&program, ["--version"])
-        && output(&program, ["--version"])?.trim() == format!("{name} {version}");
-    if is_there {
-        println!("{name} {version}: already installed");
-        return Ok(());
-    }
-    println!("{name} {version}: installing into .tools");
-    // A debug build is enough: the suite runs for seconds, and an optimised build takes minutes.
-    cargo_install(tools, &["--debug", &format!("{name}@{version}")])
-}
-
-pub(crate) fn installed_program(name: &str) -> Result<()> {
-    if succeeds(name, ["--version"]) {
-        println!("{name}: already installed");
-        return Ok(());
-    }
-    println!("{name}: installing");
-    apt_install(name)
-}
-
-fn apt_install(package: &str) -> Result<()> {
-    let install = ["install", "--no-install-recommends", "--yes", package];
-    // A new machine's package lists may be empty or stale. Updating them is slow, so try without
-    // first.
-    apt(&install).or_else(|_| apt(&["update"]).and_then(|()| apt(&install)))
-}
-
-/// Runs `apt-get`. For a user other than root, this works only if sudo needs no password, because
-/// tests must not wait for input.
-fn apt(arguments: &[&str]) -> Result<()> {
-    let apt = [
-        "env",
-        "DEBIAN_FRONTEND=noninteractive",
-        "apt-get",
-        "-qq",
-        "-o=Dpkg::Use-Pty=0",
-    ];
-    let sudo = ["sudo", "-n"];
-    let prefix = if is_root()? { &[][..] } else { &sudo[..] };
-    let line: Vec<&str> = [prefix, &apt, arguments].concat();
-    run(line[0], &line[1..])
-}
-
-fn cargo_install(tools: &Path, what: &[&str]) -> Result<()> {
-    let install = "install --quiet --locked --config profile.dev.debug=false";
-    let arguments = install.split(' ').chain(what.iter().copied());
-    let into = [Path::new("--root"), tools];
-    run("cargo", arguments.map(Path::new).chain(into))
 }

@@ -1,16 +1,17 @@
 //! Helpers that run other programs and report the result of each step.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// The cargo option that compiles with clippy, so that one build also lints. A separate
+/// The cargo option that compiles through clippy, so that one build also lints. A separate
 /// `cargo clippy` would process all code and dependencies again. Cargo shares build artefacts only
 /// between commands that use the same wrapper.
-pub(crate) const BY_CLIPPY: &str = "--config build.rustc-workspace-wrapper='clippy-driver'";
+pub(crate) const BY_CLIPPY: &str = "--config build.rustc-workspace-wrapper='xtask/rustc.sh'";
 
 /// Returns the root of the checkout.
 pub(crate) fn root() -> PathBuf {
@@ -38,9 +39,6 @@ impl Cargo {
         arguments.split_whitespace().chain(locked)
     }
 }
-
-/// The environment variable that sets how many tests nextest runs at once.
-const TEST_THREADS: &str = "NEXTEST_TEST_THREADS";
 
 /// Settings for jemalloc, the compiler's allocator. Huge pages that are kept until the compiler
 /// exits save page faults and TLB misses, which are expensive in a virtual machine.
@@ -116,11 +114,6 @@ fn command<A: AsRef<OsStr>>(
     let mut command = Command::new(program);
     command.args(arguments).current_dir(root());
     remove_package_variables(&mut command, std::env::vars_os().map(|(name, _)| name));
-    if std::env::var_os(TEST_THREADS).is_none() {
-        // Many tests wait for a timeout or an election, so more of them run at once than there are cores.
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env(TEST_THREADS, (2 * cores).to_string());
-    }
     if only_compiles(&command)
         && std::env::var_os("MALLOC_CONF").is_none()
         && Path::new("/sys/kernel/mm/transparent_hugepage").exists()
@@ -136,7 +129,7 @@ fn command<A: AsRef<OsStr>>(
 /// Returns whether a command runs the compiler, and no server such as Redis that also uses jemalloc.
 fn only_compiles(command: &Command) -> bool {
     let task = command.get_args().next().unwrap_or_default();
-    command.get_program() == "cargo" && (task == "build" || task == "install")
+    command.get_program() == "cargo" && (task == "build" || task == "check" || task == "install")
 }
 
 /// Removes the variables in which `cargo run` describes xtask's own package. Build scripts such as
@@ -156,40 +149,65 @@ fn remove_package_variables(command: &mut Command, inherited: impl Iterator<Item
 #[derive(Default)]
 pub(crate) struct Steps {
     report: Vec<String>,
+    /// How many tests were skipped, by reason.
+    skipped: BTreeMap<String, usize>,
     failed: Vec<String>,
 }
 
 impl Steps {
-    pub(crate) fn step(&mut self, name: &str, work: impl FnOnce() -> Result<()>) {
+    /// Runs a step, and returns whether it succeeded.
+    pub(crate) fn step(&mut self, name: &str, work: impl FnOnce() -> Result<()>) -> bool {
+        self.step_within(name, None, work)
+    }
+
+    /// Like [`step`](Self::step), and reports the duration beside `budget`. Exceeding the budget is
+    /// no failure, because the machine may be slow or busy.
+    pub(crate) fn step_within(
+        &mut self,
+        name: &str,
+        budget: Option<Duration>,
+        work: impl FnOnce() -> Result<()>,
+    ) -> bool {
         println!("── {name}");
         let started = Instant::now();
-        let verdict = match work() {
-            Ok(()) => "ok",
-            Err(error) => {
-                println!("{error:#}");
-                self.failed.push(name.to_owned());
-                "FAILED"
-            }
-        };
-        self.report.push(format!(
-            "{name:<10} {verdict:<6} {:>7.1} s",
-            started.elapsed().as_secs_f64()
-        ));
+        let result = work();
+        if let Err(error) = &result {
+            println!("{error:#}");
+            self.failed.push(name.to_owned());
+        }
+        let (verdict, taken) = (
+            if result.is_ok() { "ok" } else { "FAILED" },
+            started.elapsed(),
+        );
+        let budget = budget.map_or(String::new(), |budget| {
+            let relation = if taken > budget { "OVER" } else { "within" };
+            format!("  {relation} its budget of {} s", budget.as_secs())
+        });
+        let seconds = taken.as_secs_f64();
+        self.report
+            .push(format!("{name:<14} {verdict:<6} {seconds:>7.1} s{budget}"));
+        result.is_ok()
     }
 
-    /// Returns whether every step so far has succeeded.
-    pub(crate) fn all_passed(&self) -> bool {
-        self.failed.is_empty()
-    }
-
-    /// Notes in the report that a check is skipped on the current machine.
-    pub(crate) fn left_out(&mut self, name: &str, why: &str) {
-        self.report.push(format!("{name:<10} left out: {why}"));
+    /// Names tests that cannot run, and counts them in the report.
+    pub(crate) fn skip(&mut self, tests: &[String], reason: &str, is_failure: bool) {
+        if tests.is_empty() {
+            return;
+        }
+        println!("── skipped: {reason}\n{}", tests.join("\n"));
+        *self.skipped.entry(reason.to_owned()).or_default() += tests.len();
+        let failure = "tests that this machine could run were skipped".to_owned();
+        if is_failure && !self.failed.contains(&failure) {
+            self.failed.push(failure);
+        }
     }
 
     /// Prints the result and duration of each step, and fails if any step failed.
     pub(crate) fn finish(self) -> Result<()> {
         println!("──\n{}", self.report.join("\n"));
+        for (reason, count) in &self.skipped {
+            println!("{count} skipped: {reason}");
+        }
         if !self.failed.is_empty() {
             bail!(
                 "failed steps: {}; see the errors above",

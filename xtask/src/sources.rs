@@ -7,6 +7,11 @@ use std::path::{Component, Path, PathBuf};
 /// Returns the text of a file, given its path from the root of the checkout.
 pub(crate) type Read<'a> = &'a dyn Fn(&str) -> Option<String>;
 
+/// Reads a file of the checkout.
+pub(crate) fn read(path: &str) -> Option<String> {
+    std::fs::read_to_string(crate::shell::root().join(path)).ok()
+}
+
 /// The macro `NAME_contract!` is defined in `NAME.rs` in this folder, and generates tests.
 const CONTRACTS: &str = "crates/nexus-testkit/src";
 

@@ -1,23 +1,19 @@
-//! Builds and runs a subset of the tests. The build reuses the artefacts of the full `ci` build.
+//! The commands that run a part of the tests.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context, Result};
-use serde_json::Value;
+use anyhow::Result;
 
-use crate::select::Selection;
-use crate::shell::{BY_CLIPPY, Cargo, Steps, output, root, run};
+use crate::Options;
+use crate::builds::Build;
+use crate::groups::Group;
+use crate::runner::Plan;
+use crate::shell::Steps;
 use crate::workspace::Workspace;
-use crate::{privileges, setup};
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
 const WIDE: &[&str] = &[
     "main/tenants::",
-    "pass_their_tests_on_pgvector",
-    "a_mount_of_another_member",
-    "between_the_members_of_a_cluster",
-    "nexus-fuse/below_mounts::",
-    "mount::zones::",
     "doubled_and_lost_messages",
     "nexus-sync/schedules",
     "nexus-sync/mutated_messages",
@@ -72,30 +68,67 @@ const WIDE: &[&str] = &[
 
 const SIMULATION: &str = "nexus-driver-raft/nothing_acknowledged_is_lost";
 
-/// Runs the tests that the filters select. `options` are passed to nextest.
-pub(crate) fn test(cargo: Cargo, filters: &[String], options: &[String]) -> Result<()> {
-    let filters: Vec<_> = filters.iter().map(String::as_str).collect();
-    let options: Vec<_> = options.iter().map(String::as_str).collect();
-    build_and_run(cargo, &filters, &[], &options)
+/// The nextest profile without time limits.
+const LONG: &str = "--profile=long";
+
+/// Runs `groups`, or the tests in them that the filters select. `extra` is passed to nextest.
+pub(crate) fn test(
+    options: Options,
+    groups: Vec<Group>,
+    filters: &[String],
+    extra: &[String],
+) -> Result<()> {
+    let plan = Plan {
+        groups: match (&*groups, filters) {
+            ([], []) => Group::of(Build::Default),
+            ([], _) => without_repeats(),
+            _ => groups,
+        },
+        filters: &Vec::from_iter(filters.iter().map(String::as_str)),
+        options: &Vec::from_iter(extra.iter().map(String::as_str)),
+        ..Plan::default()
+    };
+    let result = run(options, &[&plan]);
+    let others = Group::all().filter(|group| !plan.groups.contains(group));
+    let others = Vec::from_iter(others.map(|group| group.to_string())).join(", ");
+    if filters.is_empty() && !others.is_empty() {
+        println!(
+            "These groups did not run: {others}.\n\
+             Run one with `cargo xtask test --group NAME`, or all groups and the lints with `cargo xtask ci`."
+        );
+    }
+    result
 }
 
-/// Runs the randomised tests with `times` times as much work and no time limit.
-pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
-    let variable = format!("NEXUS_WIDE={times}");
-    build_and_run(cargo, WIDE, &[&variable], &["--profile", "long"])
+/// Runs the randomised tests with `times` times as much work, and whole suites in each deployment.
+pub(crate) fn wide(options: Options, times: u32) -> Result<()> {
+    let randomised = Plan {
+        groups: without_repeats(),
+        filters: WIDE,
+        variables: &[format!("NEXUS_WIDE={times}")],
+        options: &[LONG],
+        is_wide: true,
+    };
+    let repeated = Plan {
+        groups: vec![Group::Deployments],
+        filters: &[],
+        ..randomised
+    };
+    // In the builds of the tests, libraries have more features, which could hide a missing one.
+    options.cargo().run("check")?;
+    options.cargo().run("check --no-default-features")?;
+    run(options, &[&randomised, &repeated])
 }
 
-/// Runs the cluster simulation with these seeds and no time limit.
-pub(crate) fn simulation(cargo: Cargo, seeds: &str) -> Result<()> {
-    let variable = format!("NEXUS_SIM_SEEDS={seeds}");
-    let options = ["--profile", "long", "--no-capture"];
-    build_and_run(cargo, &[SIMULATION], &[&variable], &options)
+/// Runs the cluster simulation with these seeds.
+pub(crate) fn simulation(options: Options, seeds: &str) -> Result<()> {
+    run_long(options, SIMULATION, &[format!("NEXUS_SIM_SEEDS={seeds}")])
 }
 
 /// Runs the whole cases of the limits against `program`, or against a new release build.
-pub(crate) fn limits(cargo: Cargo, program: Option<PathBuf>, items: &[String]) -> Result<()> {
+pub(crate) fn limits(options: Options, program: Option<PathBuf>, items: &[String]) -> Result<()> {
     if program.is_none() {
-        cargo.run("build --release -p nexus-node")?;
+        options.cargo().run("build --release -p nexus-node")?;
     }
     let built = Workspace::read()?
         .target_directory
@@ -103,115 +136,41 @@ pub(crate) fn limits(cargo: Cargo, program: Option<PathBuf>, items: &[String]) -
     let program = std::path::absolute(program.unwrap_or(built))?;
     let node = format!("NEXUS_TEST_PROGRAM={}", program.display());
     let items = format!("NEXUS_LIMITS={}", items.join("|"));
-    let options = ["--profile", "long", "--no-capture"];
-    build_and_run(
-        cargo,
-        &["main/each_limit_holds"],
-        &[&node, &items],
-        &options,
-    )
+    run_long(options, "main/each_limit_holds", &[node, items])
 }
 
-/// Builds and runs the selected tests. `variables` are `NAME=value` pairs to add to their
-/// environment.
-fn build_and_run(
-    cargo: Cargo,
-    filters: &[&str],
-    variables: &[&str],
-    options: &[&str],
-) -> Result<()> {
-    let workspace = Workspace::read()?;
-    let selection = Selection::new(filters, &workspace, &read)?;
-    let nextest = setup::nextest()?;
-    let name = format!("test-binaries-{}.json", std::process::id());
-    let binaries = workspace.target_directory.join(name);
+/// Runs the tests of one filter without a time limit, and shows their output.
+pub(crate) fn run_long(options: Options, test: &str, variables: &[String]) -> Result<()> {
+    let plan = Plan {
+        groups: without_repeats(),
+        filters: &[test],
+        variables,
+        options: &[LONG, "--no-capture"],
+        is_wide: false,
+    };
+    run(options, &[&plan])
+}
+
+/// Returns the groups that together run each test once.
+fn without_repeats() -> Vec<Group> {
+    Group::all()
+        .filter(|it| *it != Group::Deployments)
+        .collect()
+}
+
+fn run(options: Options, plans: &[&Plan<'_>]) -> Result<()> {
     let mut steps = Steps::default();
-    if !selection.builds().is_empty() {
-        setup::beside(&mut steps, |steps| {
-            steps.step("build", || build(cargo, &nextest, &selection, &binaries));
-        });
-    }
-    let is_built = steps.all_passed();
-    if is_built && !selection.builds().is_empty() {
-        let runnable = privileges::runnable_tests(&mut steps);
-        let filter = format!("({}) & {runnable}", selection.filter());
-        let (nextest, binaries) = (nextest.to_string_lossy(), binaries.to_string_lossy());
-        let words = [
-            &*nextest,
-            "nextest",
-            "run",
-            "--binaries-metadata",
-            &*binaries,
-            "-E",
-            &filter,
-        ];
-        let words = variables.iter().chain(&words).chain(options);
-        steps.step("tests", || run("env", words));
-    }
-    if binaries.exists() {
-        std::fs::remove_file(&binaries)?;
-    }
-    if let Some(doctests) = selection.doctests().filter(|_| is_built) {
-        steps.step("doctests", || {
-            cargo.run(&format!("test {doctests} --quiet {BY_CLIPPY}"))
-        });
+    for plan in plans {
+        plan.run(options, &mut steps);
     }
     steps.finish()
 }
 
-fn read(path: &str) -> Option<String> {
-    std::fs::read_to_string(root().join(path)).ok()
-}
-
-/// Builds the selection and lists its test programs in the file `binaries`, so that one nextest
-/// invocation can cover several cargo builds.
-fn build(cargo: Cargo, nextest: &Path, selection: &Selection, binaries: &Path) -> Result<()> {
-    if let Some(programs) = selection.programs() {
-        cargo.run(&format!("build --profile test {programs} {BY_CLIPPY}"))?;
-    }
-    let mut all = Value::Null;
-    for targets in selection.builds() {
-        let list = format!(
-            "nextest list --list-type binaries-only --message-format json {targets} {BY_CLIPPY}"
-        );
-        let listed = output(nextest, cargo.words(&list))?;
-        let listed = serde_json::from_str(&listed).context("could not read nextest's list")?;
-        merge(&mut all, listed);
-    }
-    std::fs::write(binaries, all.to_string())
-        .with_context(|| format!("could not write {}", binaries.display()))
-}
-
-/// Merges `more` into `all`. Objects and arrays are combined, and any other value is replaced.
-fn merge(all: &mut Value, more: Value) {
-    match (all, more) {
-        (Value::Object(all), Value::Object(more)) => {
-            for (key, value) in more {
-                merge(all.entry(key).or_insert(Value::Null), value);
-            }
-        }
-        (Value::Array(all), Value::Array(mut more)) => {
-            more.retain(|value| !all.contains(value));
-            all.append(&mut more);
-        }
-        (all, more) => *all = more,
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-
-    #[test]
-    fn two_lists_of_test_programs_become_one() {
-        let mut all = Value::Null;
-        merge(&mut all, json!({"binaries": {"a": 1}, "paths": ["x", "y"]}));
-        merge(&mut all, json!({"binaries": {"b": 2}, "paths": ["y", "z"]}));
-        let expected = json!({"binaries": {"a": 1, "b": 2}, "paths": ["x", "y", "z"]});
-        assert_eq!(all, expected);
-    }
+    use crate::select::Selection;
+    use crate::sources::read;
 
     #[test]
     fn the_tests_that_wide_and_sim_name_exist() {

@@ -16,8 +16,13 @@ pub(crate) struct Workspace {
 }
 
 impl Workspace {
+    /// Returns the output of `cargo metadata`.
+    pub(crate) fn metadata() -> Result<String> {
+        output("cargo", ["metadata", "--no-deps", "--format-version", "1"])
+    }
+
     pub(crate) fn read() -> Result<Self> {
-        let json = output("cargo", ["metadata", "--no-deps", "--format-version", "1"])?;
+        let json = Self::metadata()?;
         let mut workspace: Self =
             serde_json::from_str(&json).context("could not read the output of cargo metadata")?;
         for package in &mut workspace.packages {
@@ -46,6 +51,8 @@ fn relative(path: &str) -> Result<String> {
 pub(crate) struct Package {
     pub(crate) name: String,
     pub(crate) manifest_path: String,
+    /// The registries to which the package may be published, or `None` for all.
+    pub(crate) publish: Option<Vec<String>>,
     pub(crate) dependencies: Vec<Dependency>,
     pub(crate) targets: Vec<Target>,
 }
@@ -121,6 +128,7 @@ pub(crate) mod fixtures {
         Package {
             name: name.to_owned(),
             manifest_path: format!("crates/{name}/Cargo.toml"),
+            publish: None,
             dependencies: Vec::new(),
             targets,
         }

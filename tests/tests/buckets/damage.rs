@@ -1,7 +1,6 @@
 //! Tests for repairing a file's content after its copy in the local cache, its copy in the bucket,
 //! or both are lost.
 
-use nexus_store_api::{Condition, ExternalStore};
 use nexus_tests::{Home, sh};
 
 use super::{CREDENTIALS, Files, S3, lose_cache};
@@ -15,9 +14,7 @@ fn a_lost_copy_is_made_anew() {
     let settings = [&CREDENTIALS[..], &[("NEXUS_OBJECT_STORE", &store)]].concat();
     let lose_packs = || {
         for key in s3.keys().iter().filter(|key| key.contains("/packs/")) {
-            s3.runtime
-                .block_on(s3.other.delete(key, &Condition::None))
-                .unwrap();
+            s3.runtime.block_on(s3.server.backend.lose(key));
         }
     };
     let node = home.start_with(&settings);

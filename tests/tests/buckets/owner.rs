@@ -3,8 +3,6 @@
 
 use std::fs;
 
-use futures::{StreamExt, stream};
-use nexus_store_api::{Condition, ExternalStore};
 use nexus_tests::{Home, Node, Random, WAIT_MAX, sh};
 
 use super::{CREDENTIALS, Files, S3};
@@ -177,9 +175,7 @@ fn a_prefix_without_an_owner_record_goes_to_the_first_folder_that_starts() {
     let unpack = format!("tar -xzf '{sample}' --no-same-owner; find p -type f");
     for object in sh(home.folder(), &unpack).lines() {
         let bytes = fs::read(home.folder().join(object)).unwrap();
-        let body = stream::iter([Ok(bytes.into())]).boxed();
-        let stored = prefix.s3.other.put(object, body, &Condition::None);
-        prefix.s3.runtime.block_on(stored).unwrap();
+        prefix.s3.seed(object, bytes);
     }
     let key = fs::read_to_string(home.folder().join("key")).unwrap();
     home.knows_admin_key(&key);

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::process::Command;
 
 use nexus_tests::{Polling, sh};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
@@ -32,15 +31,6 @@ pub(super) fn over_a_disk_of<'a>(size: &'a str, reserve: &'a str) -> [&'a str; 1
 
 /// The space that the node reserves for deletions.
 const RESERVE: u64 = 64 << 20;
-
-/// Returns whether this machine lets a process mount a filesystem in its own user namespace. If it
-/// does not, the tests that need a small disk are skipped.
-pub(super) fn may_mount() -> bool {
-    let mut probe = Command::new("unshare");
-    probe.args(["--user", "--map-root-user", "--mount"]);
-    probe.args(["mount", "-t", "tmpfs", "probe", "/mnt"]);
-    probe.output().is_ok_and(|output| output.status.success())
-}
 
 /// Returns the path by which this process reaches a path in the node's mount namespace.
 pub(super) fn as_seen_by(node: &Node<'_>, path: &Path) -> PathBuf {
@@ -83,9 +73,6 @@ impl Ballast {
 /// there is room.
 #[test]
 fn a_full_disk_is_told_keeps_what_there_is_and_is_over_once_there_is_room() {
-    if !may_mount() {
-        return;
-    }
     let home = Home::new();
     let node = home.start_through(&over_a_disk_of("192m", "64MiB"));
     let http = node.http();

@@ -4,7 +4,7 @@
 use nexus_tests::Polling;
 use nexus_tests::http::Http;
 
-use super::full_disk::{Ballast, as_seen_by, may_mount, over_a_disk_of};
+use super::full_disk::{Ballast, as_seen_by, over_a_disk_of};
 use super::*;
 
 /// The space that the node reserves for deletions.
@@ -60,9 +60,6 @@ fn collect_until_written(node: &Node<'_>, bytes: usize) {
 /// deleted, locks taken and given back, and keys revoked; and then there is room for writes again.
 #[test]
 fn a_full_disk_has_a_way_out() {
-    if !may_mount() {
-        return;
-    }
     let home = Home::new();
     let node = home.start_through(&over_a_disk_of("160m", "64MiB"));
     let cli = node.cli();
@@ -91,9 +88,6 @@ fn a_full_disk_has_a_way_out() {
 /// When too little is left even to remove a file, history can still be let go.
 #[test]
 fn history_is_collected_from_the_very_last_room() {
-    if !may_mount() {
-        return;
-    }
     let home = Home::new();
     let node = home.start_through(&over_a_disk_of(DISK, RESERVE));
     node.http()
@@ -112,9 +106,6 @@ fn history_is_collected_from_the_very_last_room() {
 /// files.
 #[test]
 fn several_zones_leave_a_small_reserve_free() {
-    if !may_mount() {
-        return;
-    }
     let home = Home::new();
     let node = home.start_through(&over_a_disk_of("40m", "8MiB"));
     let create = |name| {
@@ -155,9 +146,6 @@ fn several_zones_leave_a_small_reserve_free() {
 /// A zone that would be created in the reserve is refused, and its name stays free.
 #[test]
 fn a_new_zone_does_not_use_the_reserve() {
-    if !may_mount() {
-        return;
-    }
     let home = Home::new();
     let node = home.start_through(&over_a_disk_of("24m", "8MiB"));
     let create = || {

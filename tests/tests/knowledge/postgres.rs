@@ -1,8 +1,7 @@
 //! Tests for search with its texts and vectors in PostgreSQL.
 
 use nexus_testkit::postgres_server::PostgresServer;
-use nexus_tests::places::rerun_on_postgres;
-use nexus_tests::{Cli, Cluster, Home, Polling, widened};
+use nexus_tests::{Cli, Cluster, Home, Polling};
 
 use super::models::serve;
 use super::{answer, each, found, write};
@@ -22,14 +21,6 @@ fn write_pets(cli: &Cli) {
     write(cli, "/a", "a cat");
     write(cli, "/b", "a dog");
     assert_eq!(found(cli, "bobcat"), ["/a"]);
-}
-
-#[test]
-fn search_and_memory_pass_their_tests_on_pgvector() {
-    rerun_on_postgres(match widened(1) {
-        1 => &["what_is_hidden_has_no_part", "what_is_forgotten_is_nowhere"],
-        _ => &["knowledge::", "--skip", "knowledge::postgres::"],
-    });
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::places::node_of_rerun;
+use nexus_tests::places::is_below_a_mount;
 use nexus_tests::{Home, Process, WORK_MAX, suite};
 use tempfile::TempDir;
 
@@ -126,10 +126,10 @@ fn a_file_holds_what_random_operations_left_in_it() {
     let exercise = home.folder().join("fsx.toml");
     fs::write(&exercise, EXERCISE).expect("the folder is ours");
     // Below a mounted zone, each operation is a call to a server.
-    let operations = match node_of_rerun() {
-        Some(_) => 1_000,
-        None if nexus_tests::widened(1) > 1 => 10_000,
-        None => 3_000,
+    let operations = match is_below_a_mount() {
+        true => 1_000,
+        false if nexus_tests::widened(1) > 1 => 10_000,
+        false => 3_000,
     };
     let mut fsx = Command::new(suite("fsx"));
     fsx.arg("-f").arg(&exercise);

@@ -2,52 +2,12 @@
 
 use std::fs;
 
-use nexus_tests::places::Place;
-use nexus_tests::{Home, Polling, sh, widened};
+use nexus_tests::{Home, Polling, sh};
 use rustix::io::Errno;
 
 use super::remote::{Remote, errno};
 use crate::federation::mount_both;
 use crate::sharing::{key, ok};
-
-/// Returns the tests of real programs that need nothing but a directory. The slow ones run only in
-/// `cargo xtask wide`.
-fn programs() -> Vec<&'static str> {
-    let quick = [
-        "git::git_keeps",
-        "back_in_tar",
-        "sharing::a_mapping",
-        "sharing::appends",
-    ];
-    let slow = [
-        "git::git_sees",
-        "back_in_rsync",
-        "sharing::sqlite",
-        "builds::a_c_project",
-    ];
-    let slow = slow.into_iter().filter(|_| widened(1) > 1);
-    quick.into_iter().chain(slow).collect()
-}
-
-#[test]
-fn the_suites_pass_below_a_local_mount() {
-    Place::LocalMount.rerun(&["mount::suites::"]);
-}
-
-#[test]
-fn the_suites_pass_below_a_remote_mount() {
-    Place::RemoteMount.rerun(&["mount::suites::"]);
-}
-
-#[test]
-fn programs_work_below_a_local_mount() {
-    Place::LocalMount.rerun(&programs());
-}
-
-#[test]
-fn programs_work_below_a_remote_mount() {
-    Place::RemoteMount.rerun(&programs());
-}
 
 #[test]
 fn programs_see_one_tree_whose_borders_are_like_those_of_disks() {

@@ -175,8 +175,3 @@ fn every_site_of_a_strong_zone_serves_the_directory() {
         );
     }
 }
-
-#[test]
-fn a_cluster_serves_the_directory_of_a_zone_on_another_member() {
-    nexus_tests::places::rerun_in_clusters(&["scim::a_token_can_do_nothing_else"]);
-}

@@ -16,6 +16,7 @@ fn time_and_staged_bytes_are_limited() {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "xtask reports the skip")]
 fn memory_and_processes_are_limited() {
     let script = r#"grow='import sys; b = b"x" * (int(sys.argv[1]) << 20); print("grown")'
         has "$(nexus run --max-memory 200MiB -- python3 -c "$grow" 20)" grown
@@ -25,11 +26,12 @@ fn memory_and_processes_are_limited() {
         refused "fork" nexus run --max-processes 20 -- sh -ec "$many" 30"#;
     let desk = Desk::with("");
     // Root cannot be held to a number of processes without a cgroup, and the run then does not start.
-    if desk
-        .sh("nexus run -q --max-processes 20 -- true 2>&1 || true")
-        .is_empty()
-    {
+    let refusal = desk.sh("nexus run -q --max-processes 20 -- true 2>&1 || true");
+    if refusal.is_empty() {
         desk.sh(script);
+    } else {
+        assert!(refusal.contains("cgroup"), "{refusal}");
+        println!("skipped: the limits of root need a cgroup that it can write");
     }
     desk.sh(&format!(
         "{AS_ANOTHER_USER}\ncat > $DESK/script <<'END'\n{script}\nEND\nas_another_user $DESK/script"

@@ -34,16 +34,13 @@ fn select(filters: &[&str]) -> Result<Selection> {
 #[test]
 fn a_crate_selects_its_unit_tests_integration_tests_and_doctests() {
     let selection = select(&["nexus-fs"]).unwrap();
-    let builds = [
-        "--workspace --test fs",
-        "-p nexus-fs -p nexus-features --lib",
-    ];
-    assert_eq!(selection.builds(), builds);
+    let builds = ["-p nexus-fs --test fs", "-p nexus-fs --lib"];
+    assert_eq!(selection.builds(Build::Default), builds);
     assert_eq!(
-        selection.doctests().unwrap(),
-        "-p nexus-fs -p nexus-features --doc"
+        selection.doctests(Build::Default).unwrap(),
+        "-p nexus-fs --doc"
     );
-    assert_eq!(selection.programs(), None);
+    assert_eq!(selection.programs(Build::Default), None);
     assert_eq!(
         selection.filter(),
         "binary_id(=nexus-fs) | binary_id(=nexus-fs::fs)"
@@ -53,8 +50,11 @@ fn a_crate_selects_its_unit_tests_integration_tests_and_doctests() {
 #[test]
 fn a_part_of_a_name_builds_only_the_targets_that_have_it() {
     let selection = select(&["undo::wor", "tidy::"]).unwrap();
-    assert_eq!(selection.builds(), ["--workspace --bin xtask --test fs"]);
-    assert_eq!(selection.doctests(), None);
+    assert_eq!(
+        selection.builds(Build::Default),
+        ["-p nexus-fs -p xtask --bin xtask --test fs"]
+    );
+    assert_eq!(selection.doctests(Build::Default), None);
     assert_eq!(
         selection.filter(),
         "binary_id(=nexus-fs::fs) & test(~undo::wor) | binary_id(=xtask::bin/xtask) & test(~tidy::)"
@@ -64,25 +64,28 @@ fn a_part_of_a_name_builds_only_the_targets_that_have_it() {
 #[test]
 fn a_crate_or_target_narrows_a_part_of_a_name() {
     for (filter, build) in [
-        ("backup::", "--workspace --test fs --test main"),
-        ("main/backup::", "--workspace --test main"),
-        ("nexus-fs/backup::", "--workspace --test fs"),
-        ("fs", "--workspace --test fs"),
+        (
+            "backup::",
+            "-p nexus-fs -p nexus-tests --test fs --test main",
+        ),
+        ("main/backup::", "-p nexus-tests --test main"),
+        ("nexus-fs/backup::", "-p nexus-fs --test fs"),
+        ("fs", "-p nexus-fs --test fs"),
     ] {
-        assert_eq!(select(&[filter]).unwrap().builds(), [build]);
+        assert_eq!(select(&[filter]).unwrap().builds(Build::Default), [build]);
     }
 }
 
 #[test]
 fn end_to_end_tests_get_the_programs_that_they_start() {
-    let programs = |filter| select(&[filter]).unwrap().programs().unwrap();
+    let programs = |filter| select(&[filter]).unwrap().programs(Build::Default).unwrap();
     assert_eq!(
         programs("main/backup::"),
-        "--workspace --bin nexus-node --test main"
+        "-p nexus-node -p nexus-tests --bin nexus-node --test main"
     );
     assert_eq!(
         programs("main"),
-        "--workspace --bin caller --bin nexus-node --test main"
+        "-p caller -p nexus-node -p nexus-tests --bin caller --bin nexus-node --test main"
     );
 }
 
@@ -99,4 +102,14 @@ fn a_filter_that_selects_nothing_is_an_error_even_beside_others() {
         let error = select(&["fs", filter]).unwrap_err().to_string();
         assert!(error.contains(expected), "{filter}: {error}");
     }
+}
+
+#[test]
+fn the_full_build_replaces_only_the_node_of_end_to_end_tests() {
+    let selection = select(&["main"]).unwrap();
+    assert!(!selection.needs_full_build() && selection.builds(Build::Full).is_empty());
+    assert_eq!(
+        selection.programs(Build::Full).unwrap(),
+        "-p nexus-node --bin nexus-node"
+    );
 }

@@ -37,3 +37,22 @@ fn a_child_does_not_inherit_the_description_of_our_package() {
     let printed = command.output().expect("env prints the environment").stdout;
     assert_eq!(String::from_utf8_lossy(&printed), "CARGO_HOME=x\n");
 }
+
+#[test]
+fn a_step_over_its_budget_is_reported_and_passes() {
+    let mut steps = Steps::default();
+    steps.step_within("slow", Some(Duration::ZERO), || run("true", [""]));
+    assert!(steps.report[0].ends_with("OVER its budget of 0 s"));
+    steps.finish().unwrap();
+}
+
+#[test]
+fn only_a_skip_that_could_have_been_avoided_fails() {
+    let passes = |tests: &[String], is_failure| {
+        let mut steps = Steps::default();
+        steps.skip(tests, "no root", is_failure);
+        steps.finish().is_ok()
+    };
+    assert!(passes(&[], true) && passes(&["a".to_owned()], false));
+    assert!(!passes(&["a".to_owned()], true));
+}

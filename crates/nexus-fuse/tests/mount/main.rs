@@ -3,7 +3,6 @@
 
 mod allocate;
 mod attributes;
-mod below_mounts;
 mod callers;
 mod coherence;
 mod files;

@@ -143,7 +143,10 @@ impl Filesystem for Probe {
 }
 
 /// Whether files can be read past a mount here; says why not.
-#[expect(clippy::print_stdout, reason = "says what is left out")]
+#[expect(
+    clippy::print_stdout,
+    reason = "xtask reports the lines that begin with `skipped: `"
+)]
 fn is_possible() -> bool {
     let place = tempfile::tempdir().unwrap();
     let (sender, able) = channel();
@@ -153,11 +156,13 @@ fn is_possible() -> bool {
     let layered = rustix::fs::statfs(place.path()).unwrap().f_type as i64 == OVERLAYFS_MAGIC;
     if !able {
         println!(
-            "left out: this kernel's FUSE has no passthrough (6.9 or newer, CONFIG_FUSE_PASSTHROUGH)"
+            "skipped: this kernel's FUSE has no passthrough (6.9 or newer, CONFIG_FUSE_PASSTHROUGH)"
         );
     }
     if layered {
-        println!("left out: temporary files lie on an overlay, which FUSE cannot pass through to");
+        println!(
+            "skipped: temporary files lie on an overlay, which FUSE cannot pass through to; to avoid this, set TMPDIR"
+        );
     }
     able && !layered
 }

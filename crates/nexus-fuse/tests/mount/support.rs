@@ -15,7 +15,7 @@ use nexus_fuse::{LocalVolume, Mount, Options};
 use nexus_service_api::{Authorizer, Context, SystemClock};
 use nexus_testkit::authorizer::Open;
 use nexus_tests::Home;
-use nexus_tests::places::node_of_rerun;
+use nexus_tests::places::is_below_a_mount;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -60,10 +60,10 @@ impl Mounted {
         Self::with(stores, Options::default())
     }
 
-    /// Mounts a new zone in memory. In a test that is [run again](crate::below_mounts), a node mounts
+    /// Mounts a new zone in memory. In a test that is [run again](nexus_tests::places), a node mounts
     /// its zone instead, and the test works below a zone mount.
     pub(crate) fn in_memory() -> Self {
-        if node_of_rerun().is_none() {
+        if !is_below_a_mount() {
             return Self::new(&memory_stores());
         }
         let home = Home::new();

@@ -1,4 +1,4 @@
-//! Runs the tests of the file operations again, with a server that sends every operation through a
+//! Lets the server of a test that is [run again](nexus_tests::places) send every operation through a
 //! mount of a real node.
 
 use std::collections::HashMap;
@@ -7,45 +7,23 @@ use std::sync::{Arc, Mutex};
 use nexus_api::{At, PrincipalKind, Rights};
 use nexus_dispatch::{Client, Remote};
 use nexus_service_api::{Context, SystemClock};
-use nexus_tests::Cli;
-use nexus_tests::places::{Place, mount_empty_directory};
+use nexus_tests::places::{OwnedNode, ZoneMount};
 
-const SUITES: [&str; 9] = [
-    "conditions::",
-    "grpc::",
-    "json_rpc_files::",
-    "mcp::",
-    "points::",
-    "rest::",
-    "rest_content::",
-    "uploads::",
-    "inodes::",
-];
+/// A real node with a mounted directory.
+pub(crate) struct BelowMount {
+    pub(crate) host: OwnedNode,
+    /// The administrator's client for the directory.
+    pub(crate) admin: Client,
+    _mount: ZoneMount,
+}
 
-/// The tests of keys, cursors, snapshots, workspaces and maintenance, which belong to one zone,
-/// and the tests that open the zone themselves or never reach it.
-const NOT_FOR_GUESTS: [&str; 13] = [
-    "forwarded::",
-    "grpc::a_key_is_changed",
-    "grpc::a_watch_is_narrowed_and_begins_at_a_cursor",
-    "grpc::keys_are_managed",
-    "grpc::verification_reports",
-    "inodes::what_was_written_and_not_flushed",
-    "uploads::an_upload_belongs_to_its_key",
-    "uploads::uploads_of_one_key",
-    "json_rpc_files::a_workspace_is_registered",
-    "mcp::an_agent_finds_and_calls_any_operation",
-    "mcp::sessions::abandoned_sessions",
-    "mcp::watching::",
-    "rest::the_zone_is_cared_for",
-];
-
-/// Mounts a new directory. Returns the administrator's client for it, its path, and a dispatcher that
-/// gives each caller a key of the node with the same name and rights.
-pub(crate) async fn forward_to_mount(url: &str, key: &str) -> (Client, String, Remote) {
-    let (cli, keys) = (Cli::new(url, key), Mutex::new(HashMap::new()));
-    let top = format!("/{}", mount_empty_directory(&cli));
-    let node = Client::connect(url, key).await.unwrap();
+/// Starts the node. Also returns the directory's path, and a dispatcher that gives each caller a key
+/// of the node with the same name and rights.
+pub(crate) async fn forward_to_mount() -> (BelowMount, String, Remote) {
+    let host = OwnedNode::start();
+    let (cli, keys) = (host.node.cli(), Mutex::new(HashMap::new()));
+    let mount = ZoneMount::create(&cli);
+    let (top, node) = (format!("/{}", mount.name), host.node.client().await);
     let admin = node.through_mount(node.lstat(&top, At::latest()).await.unwrap().ino);
     let (client, path) = (admin.clone(), top.clone());
     let connect = move |caller: &Context| {
@@ -66,33 +44,10 @@ pub(crate) async fn forward_to_mount(url: &str, key: &str) -> (Client, String, R
                 .or_insert_with(create),
         )
     };
-    (admin, path, Remote::new(Arc::new(SystemClock), connect))
-}
-
-fn rerun(place: Place) {
-    rerun_suites(place, &SUITES);
-}
-
-fn rerun_suites(place: Place, suites: &[&str]) {
-    let skips = NOT_FOR_GUESTS.iter().flat_map(|test| ["--skip", test]);
-    place.rerun(&suites.iter().copied().chain(skips).collect::<Vec<_>>());
-}
-
-#[test]
-fn the_suites_pass_below_a_local_mount() {
-    rerun(Place::LocalMount);
-}
-
-#[test]
-fn the_suites_pass_below_a_remote_mount() {
-    rerun(Place::RemoteMount);
-}
-
-/// Each test creates a replicated zone, so only `cargo xtask wide` runs all of them.
-#[test]
-fn the_suites_pass_below_a_mount_of_another_member() {
-    match nexus_tests::widened(1) {
-        1 => rerun_suites(Place::MemberMount, &["uploads::"]),
-        _ => rerun(Place::MemberMount),
-    }
+    let below = BelowMount {
+        host,
+        admin,
+        _mount: mount,
+    };
+    (below, path, Remote::new(Arc::new(SystemClock), connect))
 }

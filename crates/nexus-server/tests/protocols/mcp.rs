@@ -132,6 +132,7 @@ impl<'s> Agent<'s> {
 async fn put(server: &Server, path: &str, text: &'static str) {
     if let Some(mounted) = &server.mounted {
         mounted
+            .admin
             .write(path, text.into(), Default::default())
             .await
             .unwrap();
@@ -144,7 +145,7 @@ async fn put(server: &Server, path: &str, text: &'static str) {
 
 async fn text(server: &Server, path: &str) -> String {
     if let Some(mounted) = &server.mounted {
-        let file = mounted.read(path, Default::default()).await.unwrap();
+        let file = mounted.admin.read(path, Default::default()).await.unwrap();
         return String::from_utf8(file.bytes.into()).unwrap();
     }
     let files = server.zone.session(Context::system());

@@ -38,7 +38,7 @@ pub(crate) struct Server {
     pub(crate) keys: Keys,
     pub(crate) zone: Zone,
     /// In a test that is run again below a mount, the directory that takes the place of `zone`.
-    pub(crate) mounted: Option<nexus_dispatch::Client>,
+    pub(crate) mounted: Option<crate::below_mounts::BelowMount>,
     /// The path of that directory on its node.
     pub(crate) mount_point: String,
     client: Client<HttpConnector, Full<Bytes>>,
@@ -77,10 +77,10 @@ impl Answer {
 
 impl Server {
     pub(crate) async fn start() -> Self {
-        let Some((url, key)) = nexus_tests::places::node_of_rerun() else {
+        if !nexus_tests::places::is_below_a_mount() {
             return Self::with_limits(Limits::default()).await;
-        };
-        let (mounted, top, remote) = crate::below_mounts::forward_to_mount(&url, &key).await;
+        }
+        let (mounted, top, remote) = crate::below_mounts::forward_to_mount().await;
         let mut services = Services::default();
         services.remote = Some(Arc::new(remote));
         let mut server = Self::with_services(Limits::default(), services).await;

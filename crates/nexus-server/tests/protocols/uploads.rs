@@ -22,8 +22,10 @@ struct Tus<'a> {
 impl<'a> Tus<'a> {
     fn new(server: &'a Server) -> Self {
         // Uploads cannot be forwarded, so a test that is run again below a mount sends them to its node.
-        let node = nexus_tests::places::node_of_rerun();
-        let (url, key) = node.unwrap_or_else(|| (server.url.clone(), server.admin.clone()));
+        let (url, key) = match server.mounted.as_ref().map(|below| &below.host.node) {
+            Some(node) => (node.url().to_owned(), node.key().to_owned()),
+            None => (server.url.clone(), server.admin.clone()),
+        };
         Self { server, url, key }
     }
 

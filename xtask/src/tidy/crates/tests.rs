@@ -5,6 +5,7 @@ fn package(name: &str, manifest_path: &str) -> Package {
     Package {
         name: name.to_owned(),
         manifest_path: manifest_path.to_owned(),
+        publish: None,
         dependencies: Vec::new(),
         targets: Vec::new(),
     }

@@ -5,6 +5,7 @@ fn said_of(package: &str, dependency: &str, kind: Kind) -> String {
     messages(&findings(&Package {
         name: package.to_owned(),
         manifest_path: "Cargo.toml".to_owned(),
+        publish: None,
         dependencies: vec![Dependency {
             name: dependency.to_owned(),
             kind,

@@ -15,10 +15,22 @@ fn the_units_of_a_crate_are_added_up() {
 fn a_test_is_named_with_its_program() {
     let junit = r#"<testsuite name="fs" time="9.0">
         <testcase name="a::b" classname="fs" timestamp="2026" time="0.250"></testcase>"#;
+    let mut reports = Reports::default();
+    reports.add_junit("core", junit).unwrap();
     assert_eq!(
-        tests(junit),
-        Some(Times::from([("fs a::b".to_owned(), 0.25)]))
+        reports.tests,
+        Times::from([("fs a::b (core)".to_owned(), 0.25)])
     );
+    assert!(reports.take_skips().is_empty());
+}
+
+#[test]
+fn a_test_that_skips_itself_is_reported_with_its_reason() {
+    let junit =
+        "<testcase name=\"a\" classname=\"fs\" time=\"0\"><system-out>\nskipped: it&apos;s old\n";
+    let mut reports = Reports::default();
+    reports.add_junit("core", junit).unwrap();
+    assert_eq!(reports.take_skips()["it's old"], ["fs a"]);
 }
 
 #[test]

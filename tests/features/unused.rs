@@ -1,0 +1,3 @@
+//! The manifest explains why this program is empty.
+
+fn main() {}
