@@ -45,6 +45,14 @@ leave() { exec 8>&- 9<&-; wait $entered; rm ../../in ../../out; }
 /// A temporary home folder that contains a project.
 struct Desk(TempDir);
 
+impl Drop for Desk {
+    fn drop(&mut self) {
+        // Only root can remove the contents of a read-only folder.
+        let mut chmod = Command::new("chmod");
+        drop(chmod.args(["-R", "u+rwX"]).arg(self.0.path()).output());
+    }
+}
+
 impl Desk {
     /// Creates the folders and runs `script` to populate the project.
     #[track_caller]
