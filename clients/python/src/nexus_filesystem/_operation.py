@@ -6,8 +6,7 @@ import functools
 import inspect
 import json
 import re
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator, Mapping
-from contextvars import ContextVar
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator
 from types import MethodType
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, get_type_hints, overload
 from urllib.parse import quote
@@ -18,9 +17,6 @@ from .errors import InvalidArgumentError
 
 P = ParamSpec("P")
 R = TypeVar("R")
-
-# The names of the open `session` blocks by scope, for both kinds of client.
-sessions: ContextVar[Mapping[object, str]] = ContextVar("nexus_sessions")
 
 
 class Caller:

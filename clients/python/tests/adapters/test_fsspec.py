@@ -5,6 +5,7 @@ import pickle
 import posixpath
 import random
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -288,6 +289,28 @@ def test_a_file_gets_one_byte_order_mark(fs, root, encoding):
     with fs.transaction:
         fs.write_text(path, "é", encoding)
     assert path.read_bytes() == "é".encode(encoding)
+
+
+def test_the_threads_of_pyarrow_follow_the_block_of_their_caller(fs, node, nx, root):
+    write = partial(pandas.DataFrame({"k": ["a", "b"], "v": [1, 2]}).to_parquet, partition_cols=["k"])
+
+    async def in_task():
+        async with node.async_client() as client, client.session(undo_on_error=True):
+            write(f"nexus:/{root}")
+            raise KeyError
+
+    write(f"nexus:/{root}")
+    with pytest.raises(KeyError, match=r"was undone\.$"), nx.session(undo_on_error=True):
+        write(str(root), filesystem=fs)
+        write(f"nexus:/{root}")
+        raise KeyError
+    with pytest.raises(KeyError, match=r"was undone\.$"):
+        asyncio.run(in_task())
+    assert len(fs.find(root)) == 2
+    with pytest.raises(KeyError, match="theirs remain"), nx.session(undo_on_error=True), ThreadPoolExecutor() as pool:
+        pool.submit(write, f"nexus:/{root}").result()
+        raise KeyError
+    assert len(fs.find(root)) == 4
 
 
 def test_a_url_follows_a_session_block(fs, nx, root):

@@ -17,9 +17,10 @@ from .. import _async_io, _config, errors
 from .._attempt import Attempt
 from .._codec import Point, decoder, to_text
 from .._generated.operations import Operations
-from .._operation import AsyncCaller, sessions
+from .._operation import AsyncCaller
 from .._pure_path import PathArg
 from .._request import Durability, Request, file_route
+from .._sessions import Block, blocks, note_change
 from ..models import Changed, Content, DirEntry, Record, Written
 from .paths import AsyncNexusPath
 from .transport import AsyncBody, AsyncResponse, AsyncTransport
@@ -84,7 +85,8 @@ class AsyncNexus(Operations, AsyncCaller):
     @property
     def session_name(self) -> str | None:
         """The session of the calls that the current thread or task makes."""
-        return sessions.get({}).get(self._scope, self._session)
+        block = blocks.get({}).get(self._scope)
+        return block.name if block else self._session
 
     def with_options(
         self,
@@ -125,16 +127,18 @@ class AsyncNexus(Operations, AsyncCaller):
         if undo_on_error and await self._has_changes(name):
             message = "the session already has changes, which an error would undo too; choose another name"
             raise errors.AlreadyExistsError(message, {"session": name})
-        token = sessions.set({**sessions.get({}), self._scope: name, self._transport.config.identity(): name})
+        block = Block(name, self._scope, self._transport.config.identity())
         try:
-            yield self.with_options(session=name)
+            with block.opened():
+                yield self.with_options(session=name)
         except BaseException as error:
             if undo_on_error and not isinstance(error, GeneratorExit):
                 with _async_io.uncancelled():
-                    error.add_note(f"The Nexus session {name!r} {await self._undo_session(name)}.")
+                    note = f"The Nexus session {name!r} {await self._undo_session(name)}."
+                    if block.was_bypassed:
+                        note += " Other threads or tasks worked outside it, and any changes of theirs remain."
+                    error.add_note(note)
             raise
-        finally:
-            sessions.reset(token)
 
     async def read(
         self,
@@ -331,8 +335,8 @@ class AsyncNexus(Operations, AsyncCaller):
 
     def __getstate__(self) -> dict[str, Any]:
         """Makes a copy or pickle keep the current session outside its block."""
-        name = sessions.get({}).get(self._scope)
-        return vars(self) | ({} if name is None else {"_session": name, "_scope": object()})
+        block = blocks.get({}).get(self._scope)
+        return vars(self) | ({} if block is None else {"_session": block.name, "_scope": object()})
 
     async def _has_changes(self, session: str) -> bool:
         try:
@@ -353,6 +357,8 @@ class AsyncNexus(Operations, AsyncCaller):
         return "was undone"
 
     async def _send(self, request: Request, body: AsyncBody | None = None, *, streamed: bool = False) -> AsyncResponse:
+        if request.method not in ("GET", "HEAD"):
+            note_change(self._scope)
         caller = [("x-nexus-session", self.session_name), *(("x-nexus-fence", quote(one)) for one in self._fences)]
         body = body or AsyncBody(request.body)
         return await self._transport.send(request, body, caller, self._timeout, self._retry_for, streamed)

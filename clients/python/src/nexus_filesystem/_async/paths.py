@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Self
 from .._async_files import AsyncOpenable
 from .._codec import to_text
 from .._pure_path import PathArg, PureNexusPath
+from .._sessions import note_change
 from ..errors import (
     AlreadyExistsError,
     InvalidArgumentError,
@@ -211,6 +212,7 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
         return download
 
     async def _upload(self, mode: str, if_match: str | None, parents: bool) -> AsyncUpload:
+        note_change(self.client._scope)
         # The copy of the client keeps the current session, wherever the file is closed.
         client, path = self.client.with_options(session=self.client.session_name), self._current()
         send = client.append if mode == "a" else client.write

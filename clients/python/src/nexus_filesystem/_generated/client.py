@@ -18,9 +18,10 @@ from .. import _sync_io, _config, errors
 from .._attempt import Attempt
 from .._codec import Point, decoder, to_text
 from .._generated.operations import Operations
-from .._operation import Caller, sessions
+from .._operation import Caller
 from .._pure_path import PathArg
 from .._request import Durability, Request, file_route
+from .._sessions import Block, blocks, note_change
 from ..models import Changed, Content, DirEntry, Record, Written
 from .paths import NexusPath
 from .transport import Body, Response, Transport
@@ -85,7 +86,8 @@ class Nexus(Operations, Caller):
     @property
     def session_name(self) -> str | None:
         """The session of the calls that the current thread or task makes."""
-        return sessions.get({}).get(self._scope, self._session)
+        block = blocks.get({}).get(self._scope)
+        return block.name if block else self._session
 
     def with_options(
         self,
@@ -126,16 +128,18 @@ class Nexus(Operations, Caller):
         if undo_on_error and self._has_changes(name):
             message = "the session already has changes, which an error would undo too; choose another name"
             raise errors.AlreadyExistsError(message, {"session": name})
-        token = sessions.set({**sessions.get({}), self._scope: name, self._transport.config.identity(): name})
+        block = Block(name, self._scope, self._transport.config.identity())
         try:
-            yield self.with_options(session=name)
+            with block.opened():
+                yield self.with_options(session=name)
         except BaseException as error:
             if undo_on_error and not isinstance(error, GeneratorExit):
                 with _sync_io.uncancelled():
-                    error.add_note(f"The Nexus session {name!r} {self._undo_session(name)}.")
+                    note = f"The Nexus session {name!r} {self._undo_session(name)}."
+                    if block.was_bypassed:
+                        note += " Other threads or tasks worked outside it, and any changes of theirs remain."
+                    error.add_note(note)
             raise
-        finally:
-            sessions.reset(token)
 
     def read(
         self,
@@ -332,8 +336,8 @@ class Nexus(Operations, Caller):
 
     def __getstate__(self) -> dict[str, Any]:
         """Makes a copy or pickle keep the current session outside its block."""
-        name = sessions.get({}).get(self._scope)
-        return vars(self) | ({} if name is None else {"_session": name, "_scope": object()})
+        block = blocks.get({}).get(self._scope)
+        return vars(self) | ({} if block is None else {"_session": block.name, "_scope": object()})
 
     def _has_changes(self, session: str) -> bool:
         try:
@@ -354,6 +358,8 @@ class Nexus(Operations, Caller):
         return "was undone"
 
     def _send(self, request: Request, body: Body | None = None, *, streamed: bool = False) -> Response:
+        if request.method not in ("GET", "HEAD"):
+            note_change(self._scope)
         caller = [("x-nexus-session", self.session_name), *(("x-nexus-fence", quote(one)) for one in self._fences)]
         body = body or Body(request.body)
         return self._transport.send(request, body, caller, self._timeout, self._retry_for, streamed)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Self
 from .._sync_files import Openable
 from .._codec import to_text
 from .._pure_path import PathArg, PureNexusPath
+from .._sessions import note_change
 from ..errors import (
     AlreadyExistsError,
     InvalidArgumentError,
@@ -212,6 +213,7 @@ class NexusPath(PureNexusPath, Openable):
         return download
 
     def _upload(self, mode: str, if_match: str | None, parents: bool) -> Upload:
+        note_change(self.client._scope)
         # The copy of the client keeps the current session, wherever the file is closed.
         client, path = self.client.with_options(session=self.client.session_name), self._current()
         send = client.append if mode == "a" else client.write

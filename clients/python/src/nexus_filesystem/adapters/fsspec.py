@@ -24,6 +24,7 @@ from fsspec.utils import check_contained
 
 from .. import AsyncNexus, Nexus, NexusPath, Point, errors
 from .._codec import to_text
+from .._sessions import Origin
 from ..models import RenameStepParam, Stat
 from ._common import blocking, entries, rebased, unless_missing
 from ._fsspec_files import AtomicTransaction, DeferredFile, Opened, VersionFile
@@ -46,7 +47,10 @@ class _Instances(_Cached):
         variables = sorted(item for item in os.environ.items() if item[0].startswith("NEXUS_"))
         client = options.get("client")
         options["_identity"] = id(client) if client else hashlib.sha256(ascii(variables).encode()).hexdigest()
-        return super().__call__(*args, **options)
+        instance = super().__call__(*args, **options)
+        # Each thread has its own instances, but its tasks share them.
+        instance._origin = Origin()
+        return instance
 
 
 class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
@@ -86,6 +90,16 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             )
         self.client = blocking(client) if client else Nexus(endpoint_url, **options)
         self.at = at
+
+    @property
+    def client(self) -> Nexus:
+        """The client, which follows the caller's `session` block even in the threads of a library such as pyarrow."""
+        session = self._origin.session(self._client._scope)
+        return self._client if session is None else self._client.with_options(session=session)
+
+    @client.setter
+    def client(self, client: Nexus) -> None:
+        self._client, self._origin = client, Origin()
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
