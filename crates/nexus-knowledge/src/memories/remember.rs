@@ -388,17 +388,18 @@ fn add(note: &mut Note, ask: &Remember, files: &Session) -> Result<()> {
             .reduce(f64::max),
     );
     note.set("pinned", facts.pinned || ask.pinned);
-    // A memory's sole author may set its expiry time. With several authors, the latest expiry time
-    // applies.
+    // The sole author of an unpinned memory may change the expiry time that it has. Otherwise the
+    // longer life applies, so a repetition never makes a permanent memory expire.
     let by = files.context().principal.actor();
-    let is_own = note.list("sources").iter().all(|source| source["by"] == by);
+    let authors = note.list("sources");
+    let is_own = !authors.is_empty() && authors.iter().all(|source| source["by"] == by);
     let longest = facts
         .forget_after()
         .zip(ask.forget_after)
         .map(|(one, other)| one.max(other));
     note.set_time(
         "forget_after",
-        if is_own {
+        if is_own && !facts.pinned && facts.forget_after().is_some() {
             ask.forget_after.or(facts.forget_after())
         } else {
             longest
