@@ -94,6 +94,9 @@ impl Jobs {
             }
         };
         let (name, (_, zones)) = (zone.clone(), root.zones()?);
+        if replace {
+            zones.entries().permit_life_cycle(who).await?;
+        }
         zones
             .entries()
             .replaced_by(&ask!(ImportZone { name, replace }))?;

@@ -1,7 +1,7 @@
 //! Handlers for the operations on backups and on archives of single zones.
 
 use futures::StreamExt;
-use nexus_api::{GetBackupStatus, RecordBackup};
+use nexus_api::{GetBackupStatus, PrincipalKind, RecordBackup};
 use nexus_dispatch::requests::{ExportArchive, ImportArchive};
 use nexus_fs::ExportOptions;
 use nexus_kernel::Error;
@@ -23,6 +23,12 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve(|call, request| async move {
         let (backups, zones) = call.zone()?.backups(call.context()).await?;
+        if call.context().principal.kind == PrincipalKind::Agent {
+            return Err(Error::denied(
+                "an agent cannot prune backups, because they may hold the last copy of a file; ask \
+                 a person to do it",
+            ));
+        }
         call.zone()?
             .until_closing(backups.prune(&zones, request))
             .await
