@@ -28,6 +28,7 @@ mod idle_zones;
 mod instinct;
 mod keeping;
 mod knowledge;
+mod lasting_damage;
 mod limits;
 mod locks;
 mod marker;

@@ -31,6 +31,7 @@ mod permission;
 mod scrub;
 mod trees;
 
+use permission::Contributions;
 pub use trees::TreeErasure;
 
 /// The number of rows read at a time.
@@ -57,7 +58,8 @@ impl Session {
     ///
     /// Erasure overrides the guarantees of history. The file must therefore always have been below
     /// one of `directories`, at paths where the caller may delete. Only an administrator may pass
-    /// `None`.
+    /// `None`. An agent erases only what it wrote alone. With `directories`, the system erases a
+    /// file that an agent has changed only if that agent could.
     ///
     /// # Errors
     ///
@@ -120,6 +122,7 @@ impl Session {
         let mut files = self.remove_permanently(tx, path, if_match).await?;
         let parts = parts(tx.view()).await?;
         let (mut erasure, mut seen) = (Erasure::default(), HashSet::new());
+        let mut contributions = Contributions::default();
         let refused = |error: Error| error.with("path", path);
         while let Some((file, is_named)) = files.pop() {
             // An undo or a move has made this a separate, live file.
@@ -141,6 +144,7 @@ impl Session {
                          there, which also erases it in the forks",
                     )));
                 }
+                contributions.add(file, &states);
                 if ino == file {
                     files.extend(earlier.into_iter().map(|earlier| (earlier, false)));
                     self.check_bounds(tx.view(), ino, &states, directories)
@@ -149,6 +153,9 @@ impl Session {
                 }
             }
         }
+        self.check_authors(&contributions, directories.is_some())
+            .await
+            .map_err(refused)?;
         std::mem::take(&mut erasure.released)
             .into_ops()
             .for_each(|op| tx.also(op));

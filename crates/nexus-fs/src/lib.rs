@@ -62,6 +62,7 @@ pub mod across_zones;
 mod activity;
 mod archive;
 mod attached;
+mod authorship;
 mod based_on;
 mod checkpoint;
 mod config;

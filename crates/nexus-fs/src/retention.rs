@@ -37,6 +37,7 @@ use crate::steps::ATTEMPTS_MAX;
 use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino};
 
+mod agents;
 mod clock;
 mod collector;
 mod contents;
@@ -100,7 +101,7 @@ impl Session {
     /// Returns `InvalidArgument` for a malformed or relative glob, an age below
     /// [`RETENTION_AGE_MIN`] or above [`RETENTION_AGE_MAX`], or zero versions. Returns
     /// `LimitExceeded` for more than [`RETENTION_POLICIES_MAX`] policies, and `PermissionDenied` if
-    /// the caller is not an administrator.
+    /// the caller is an agent or not an administrator.
     pub async fn set_retention(
         &self,
         pattern: &str,
@@ -124,6 +125,7 @@ impl Session {
         keep: Thinning,
     ) -> Result<RetentionPolicy> {
         self.caller.administer().await?;
+        self.refuse_agent("set a retention policy")?;
         let pattern = &*self.with_all_below(pattern).await;
         check_pattern(pattern)?;
         check_limits(limits)?;
@@ -179,9 +181,10 @@ impl Session {
     /// # Errors
     ///
     /// Returns `NotFound` if no policy has exactly this pattern, and `PermissionDenied` if the
-    /// caller is not an administrator.
+    /// caller is an agent or not an administrator.
     pub async fn remove_retention(&self, pattern: &str) -> Result<()> {
         self.caller.administer().await?;
+        self.refuse_agent("remove a retention policy")?;
         let removed = self.remove_policy(pattern).await;
         match removed {
             Err(error) if error.kind() == Kind::NotFound => {

@@ -1,17 +1,71 @@
-//! Checks whether a caller who is not an administrator may erase the history of a file.
+//! Checks whether a caller may erase the history of a file.
 
 use std::collections::BTreeSet;
 
-use nexus_kernel::{Error, Kind, Result};
-use nexus_service_api::Action;
+use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_service_api::{Action, PrincipalKind};
 
 use super::{Lifetime, all};
+use crate::authorship::author;
 use crate::records::InodeRecord;
 use crate::session::Session;
 use crate::view::View;
 use crate::{keys, path};
 
+/// The origins of the contents that an erasure would destroy.
+#[derive(Default)]
+pub(super) struct Contributions {
+    writers: BTreeSet<String>,
+    files: BTreeSet<u64>,
+    commits: BTreeSet<Revision>,
+}
+
+impl Contributions {
+    pub(super) fn add(&mut self, file: u64, states: &[(InodeRecord, Lifetime)]) {
+        for (state, (since, _)) in states.iter().filter(|(state, _)| state.size > 0) {
+            // The creator's text can live on in later versions after its own were collected.
+            self.writers
+                .extend([author(state).to_owned(), state.owner.clone()]);
+            self.files.insert(file);
+            self.commits.insert(*since);
+        }
+    }
+}
+
 impl Session {
+    /// Fails if an agent would cause the erasure of content that somebody else wrote.
+    pub(super) async fn check_authors(
+        &self,
+        erased: &Contributions,
+        is_bounded: bool,
+    ) -> Result<()> {
+        let refused = || {
+            Error::denied(
+                "an agent cannot forget this file, because somebody else wrote one of its \
+                 versions or an earlier file at its path; remove it with `rm`, which keeps the \
+                 history, or ask a person to forget it",
+            )
+        };
+        let mut causes = BTreeSet::from([self.caller.actor()]);
+        // The system erases a file when it expires. Anybody who wrote the file may have caused that,
+        // and so may anybody who renamed an expiring file over another.
+        if is_bounded && self.context().principal.kind == PrincipalKind::System {
+            causes.extend(erased.writers.iter().cloned());
+            if erased.files.len() > 1 {
+                for commit in &erased.commits {
+                    causes.insert(self.zone.committer(*commit).await?.ok_or_else(refused)?);
+                }
+            }
+        }
+        for agent in causes.iter().filter_map(|actor| self.zone.agent(actor)) {
+            let mut writers = erased.writers.iter();
+            if writers.any(|writer| self.zone.agent(writer).as_ref() != Some(&agent)) {
+                return Err(refused());
+            }
+        }
+        Ok(())
+    }
+
     /// Fails unless the file has always been below one of `directories`, at a path where the caller
     /// may delete. Every file passes if `directories` is `None`.
     pub(super) async fn check_bounds(

@@ -56,12 +56,15 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// Returns `PermissionDenied` if the caller is not an administrator, `NotFound` if history has
-    /// no record of the path, `Unsupported` in an attached store, and `Conflict` if one of the
-    /// files is open.
+    /// Returns `PermissionDenied` if the caller is an agent or not an administrator, `NotFound` if
+    /// history has no record of the path, `Unsupported` in an attached store, and `Conflict` if one
+    /// of the files is open.
     pub fn erase_tree<'a>(&'a self, path: &'a str, dry_run: bool) -> Compiled<'a, TreeErasure> {
         Box::pin(async move {
             self.caller.administer().await?;
+            if !dry_run {
+                self.refuse_agent("erase a path")?;
+            }
             let (path, view) = (path::normalize(path)?, self.zone.view(At::Latest).await?);
             check_path(view, path).await?;
             let mut revision = self.zone.revision().await?;

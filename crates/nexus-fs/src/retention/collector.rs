@@ -15,6 +15,7 @@ use nexus_kernel::{
 use nexus_service_api::Context;
 use prost::Message;
 
+use super::agents::Pasts;
 use super::clock::SlowClock;
 use super::contents::{Blobs, Release, Released};
 use super::places::PathResolver;
@@ -132,6 +133,7 @@ impl Session {
                 plan: Plan::make(zone, now).await?,
                 now,
                 places: PathResolver::default(),
+                pasts: Pasts::default(),
                 left_out: if dry_run { expired } else { BTreeSet::new() },
                 sources: None,
                 hidden_until: None,

@@ -136,7 +136,7 @@ impl Pass<'_> {
             return Ok(Limits::default());
         }
         let path = self.places.path(self.zone, record).await?;
-        Ok(path.map_or(Limits::default(), |path| self.plan.limits(&path)))
+        self.limits_at(path, states.rows, states.newest).await
     }
 
     /// Returns the version of the state after these rows, if history has one.

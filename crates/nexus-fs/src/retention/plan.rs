@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use nexus_kernel::{Result, Revision, Timestamp};
 
+use super::agents::AgentChanges;
 use super::rows::Row;
 use super::thinning::{Calendar, Kept};
 use super::{RETENTION_DEFAULT, RetentionPolicy};
@@ -30,6 +31,8 @@ pub(super) struct Limits {
     versions_max: Option<u64>,
     /// If the policy thins history, every state outside this set may be deleted.
     kept: Option<Arc<Kept>>,
+    /// In the limits of one file, the changes by agents that must not shorten its retention.
+    pub agents: Option<Arc<AgentChanges>>,
 }
 
 impl Limits {

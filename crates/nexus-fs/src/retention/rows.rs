@@ -84,7 +84,7 @@ impl Span {
 
 /// Removes the rows selected by `goes` from the history of one item. The rows must be in order. At
 /// or below the floor, rows and markers are simply deleted. Above it, each sequence of removed rows
-/// is replaced by one marker.
+/// at one location is replaced by one marker, so the revision of each move stays known.
 pub(super) fn remove(rows: &[Row], goes: &[bool], floor: Revision, ops: &mut Vec<Op>) {
     let mut span: Option<Span> = None;
     for (row, goes) in rows.iter().zip(goes) {
@@ -93,7 +93,15 @@ pub(super) fn remove(rows: &[Row], goes: &[bool], floor: Revision, ops: &mut Vec
             ops.push(Op::Delete(row.key.clone()));
             continue;
         }
-        let goes_on = span.as_ref().is_some_and(|span| span.end == row.since);
+        let place = row
+            .record
+            .as_ref()
+            .filter(|_| gone)
+            .map(place)
+            .unwrap_or_default();
+        let goes_on = span
+            .as_ref()
+            .is_some_and(|span| span.end == row.since && span.place == place);
         let before = if gone && goes_on { span.take() } else { None };
         if let Some(closed) = span.take() {
             closed.close(ops);
@@ -106,7 +114,7 @@ pub(super) fn remove(rows: &[Row], goes: &[bool], floor: Revision, ops: &mut Vec
             end: row.end,
             key: row.key.clone(),
             version: row.version,
-            place: row.record.as_ref().map(place).unwrap_or_default(),
+            place,
             changed: *goes || before.is_some(),
         });
     }
@@ -122,6 +130,7 @@ fn place(record: &InodeRecord) -> Bytes {
         kind: record.kind,
         parent: record.parent,
         name: record.name.clone(),
+        links: record.links,
         follows: record.follows,
         ..InodeRecord::default()
     })

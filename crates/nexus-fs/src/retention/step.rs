@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use bytes::Bytes;
 use nexus_kernel::{Entry, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp};
 
+use super::agents::Pasts;
 use super::contents::Released;
 use super::pinning::{Pins, has_lapsed};
 use super::places::PathResolver;
@@ -43,6 +44,7 @@ pub(super) struct Pass<'a> {
     /// The time from which ages are measured.
     pub now: Timestamp,
     pub places: PathResolver,
+    pub pasts: Pasts,
     /// Pins to ignore. In a dry run, these are the pins that would have been deleted.
     pub left_out: BTreeSet<Bytes>,
     /// The parts that forks were created from, loaded on first use.
@@ -153,7 +155,7 @@ impl Pass<'_> {
         let rows: Vec<Row> = rows.collect::<Result<_>>()?;
         let pins = self.pins_of(&rows).await?;
         for values in rows.chunk_by(|a, b| a.thing() == b.thing()) {
-            let limits = self.limits_of(values[0].ino()).await?;
+            let limits = self.limits_of(values).await?;
             // Values have no versions, so each counts as part of the newest one.
             let goes = |row: &Row| self.goes(row, &limits, row.version, &pins);
             let goes: Vec<bool> = values.iter().map(goes).collect();
@@ -185,17 +187,20 @@ impl Pass<'_> {
         Ok(())
     }
 
-    async fn limits_of(&mut self, ino: u64) -> Result<Limits> {
+    async fn limits_of(&mut self, values: &[Row]) -> Result<Limits> {
         if !self.plan.has_rules() {
             return Ok(Limits::default());
         }
-        let path = self.places.path_of(self.zone, ino).await?;
-        Ok(path.map(|path| self.plan.limits(&path)).unwrap_or_default())
+        let path = self.places.path_of(self.zone, values[0].ino()).await?;
+        self.limits_at(path, values, 0).await
     }
 
     /// Returns whether a state is deleted, given the newest version of its file.
     pub(super) fn goes(&self, row: &Row, limits: &Limits, newest: u64, pins: &Pins) -> bool {
-        let is_allowed = row.end <= self.plan.floor || limits.allow_deleting(row, newest);
+        let agents = limits.agents.as_ref();
+        let is_allowed = row.end <= self.plan.floor
+            || limits.allow_deleting(row, newest)
+                && agents.is_none_or(|it| it.allow_deleting(self.zone, row, limits));
         let is_held = self.plan.held_since.is_some_and(|since| row.end > since);
         !row.is_marker && is_allowed && !is_held && !pins.need(row.since, row.end)
     }

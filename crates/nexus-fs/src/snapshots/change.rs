@@ -73,11 +73,11 @@ impl SnapshotChange<'_> {
                 Ok(((*name).to_owned(), change(session, tx, name, update).await?))
             }
             Self::Delete { name } => {
-                let record = writable(session, tx, name).await?;
+                let record = writable(session, tx, name, true).await?;
                 Ok(((*name).to_owned(), delete(tx, name, record)?))
             }
             Self::Expire { name, now } => {
-                let record = writable(session, tx, name).await?;
+                let record = writable(session, tx, name, true).await?;
                 if !record.has_expired(*now) {
                     return Err(Error::conflict(
                         "the snapshot has not expired, because its expiry was changed",
@@ -147,14 +147,30 @@ async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
 }
 
 /// Returns the record of a snapshot that the caller may change, and guards the commit against
-/// changes to it.
-async fn writable(session: &Session, tx: &mut Tx<'_>, name: &str) -> Result<SnapshotRecord> {
+/// changes to it. `shortens` says whether the change can end the snapshot sooner.
+async fn writable(
+    session: &Session,
+    tx: &mut Tx<'_>,
+    name: &str,
+    shortens: bool,
+) -> Result<SnapshotRecord> {
     let (record, written) = session.seen_snapshot(name).await?;
     session.permit_snapshot(Action::Write, &record).await?;
     let then = tx.view().as_of(record.revision());
     session
         .permit_override(then, record.directory, ("snapshot", &record.actor))
         .await?;
+    if session.is_agent_other_than(&record.actor) {
+        if shortens {
+            session.refuse_agent("delete, unpin or set the expiry of somebody else's snapshot")?;
+        }
+    } else if written != record.revision() {
+        // Any change is refused, because it would hide who pinned or extended the snapshot.
+        let last = session.zone.committer(written).await?.unwrap_or_default();
+        if session.is_agent_other_than(&last) {
+            session.refuse_agent("change a snapshot that somebody else may have changed")?;
+        }
+    }
     tx.add_guard(Guard::RevisionIs(keys::snapshot(name), written));
     Ok(record)
 }
@@ -165,7 +181,8 @@ async fn change(
     name: &str,
     update: &SnapshotUpdate,
 ) -> Result<SnapshotRecord> {
-    let mut record = writable(session, tx, name).await?;
+    let shortens = update.pinned == Some(false) || matches!(update.expires, Some(Expiry::At(_)));
+    let mut record = writable(session, tx, name, shortens).await?;
     if let Some(description) = &update.description {
         record.description.clone_from(description);
     }
