@@ -296,11 +296,14 @@ fn oldest_readable(error: &Error) -> Option<Revision> {
 }
 
 fn stale_by(record: &Record) -> impl Iterator<Item = Stale> {
-    record.changes.iter().flat_map(stale)
+    record
+        .changes
+        .iter()
+        .flat_map(|change| stale(record, change))
 }
 
 /// Returns the cache entries that a change makes stale.
-fn stale(change: &Change) -> Vec<Stale> {
+fn stale(record: &Record, change: &Change) -> Vec<Stale> {
     if change.kind.leaves_files() {
         return Vec::new();
     }
@@ -309,7 +312,8 @@ fn stale(change: &Change) -> Vec<Stale> {
         ChangeKind::FileWrite | ChangeKind::FileCopy => Stale::Content(ino),
         _ => Stale::Attributes(ino),
     }];
-    if change.keeps_names() {
+    // An undo logs a file that it brings back as a write of a later version.
+    if change.keeps_names() && record.operation.is_none() {
         stale.insert(0, Stale::PendingLookups(INodeNo(change.parent.0)));
         return stale;
     }
