@@ -137,3 +137,23 @@ fn admin_rights_do_not_let_an_agent_delete_history() {
     );
     refused(&agent, "snapshot unpin theirs", "an agent cannot");
 }
+
+#[test]
+fn an_agent_clears_only_its_own_tasks() {
+    let home = Home::new();
+    let node = home.start();
+    let team = crate::undo::team::Team::of(&node);
+    run(
+        &team.coder,
+        "mkdir /q; tasks share /q --submitters everyone; tasks submit /q 1; tasks clear /q --all",
+    );
+    ok(&team.ann, "tasks submit /q 4711");
+    assert!(
+        !team
+            .coder
+            .run(["tasks", "clear", "/q", "--all"])
+            .status
+            .success()
+    );
+    assert!(ok(&team.lead, "tasks list /q").contains("4711"));
+}

@@ -102,8 +102,8 @@ pub struct Job {
     pub id: String,
     /// The kind of job. For a task that is not a kind, this is the closest kind.
     pub kind: JobKind,
-    /// What the job does: the name of its kind, or `import`, `scrub` or `compact`. Later releases
-    /// may add tasks, and earlier releases leave this empty.
+    /// What the job does: the name of its kind, or `import`, `scrub`, `compact`, `undo` or `restore`.
+    /// Later releases may add tasks, and earlier releases leave this empty.
     #[serde(default)]
     pub task: String,
     /// For `sync_store`, the directory that is scanned.

@@ -1,4 +1,4 @@
-//! Formats quoted text for the messages that explain why an edit did not match.
+//! Quotes text in messages: why an edit did not match, and commands that the user can copy.
 
 use crate::EditDifference;
 
@@ -33,4 +33,29 @@ pub fn shown(text: &str) -> String {
         true => format!("`{start}`"),
         false => format!("{start:?}"),
     }
+}
+
+/// Whether a character is a control character, changes the direction of text, or separates lines in Unicode only.
+#[must_use]
+pub fn is_unsafe(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Quotes text as one shell word, for a command that the user can copy.
+#[must_use]
+pub fn shell_word(text: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "/._-+@%:,=".contains(c);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    if !text.contains(is_unsafe) {
+        return format!("'{}'", text.replace('\'', "'\\''"));
+    }
+    let escaped = text.chars().map(|c| match c {
+        '\'' | '\\' => format!("\\{c}"),
+        c if is_unsafe(c) => format!("\\u{:04x}", u32::from(c)),
+        c => c.to_string(),
+    });
+    format!("$'{}'", escaped.collect::<String>())
 }

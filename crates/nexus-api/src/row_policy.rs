@@ -1,7 +1,8 @@
 //! Looks up the policy of an operation for callers that have only its descriptor, a [`Row`].
 
 use crate::{
-    Policy, Retry, Row, activity, changes, compare, files, history, metadata, quotas, search, tasks,
+    Policy, Retry, Row, activity, changes, compare, files, history, metadata, quotas, saves,
+    search, tasks,
 };
 
 impl Row {
@@ -31,6 +32,7 @@ impl Row {
             history::OPERATIONS,
             metadata::OPERATIONS,
             quotas::OPERATIONS,
+            saves::OPERATIONS,
             search::STREAMS,
             tasks::OPERATIONS,
         ];

@@ -8,13 +8,25 @@ use serde::{Deserialize, Serialize};
 use serde_with::{serde_as, skip_serializing_none};
 
 use crate::files::At;
+use crate::jobs::Job;
 use crate::json::{Acknowledged, Number};
 use crate::operation::operations;
 
 operations! { "history":
     Undo => UndoReport: "undo", Post "/api/v2/undo", "Undo/Undo" [Below(path_prefix)];
     Restore => UndoReport: "restore", Post "/api/v2/restore", "Undo/Restore" [Path(path)];
+    GetUndoJob => UndoJob: "undo_job", Get "/api/v2/undo/jobs/{id}", "Undo/GetJob" [Path(path)];
 }
+
+/// The fact on a `limit_exceeded` error which says that `allow_job` would lift the limit.
+pub const NEEDS_JOB: &str = "needs_job";
+
+/// The start of the session name that a mount has by default. Mounts on different machines can have
+/// the same name.
+pub const MOUNT_SESSION: &str = "mount:";
+
+/// The commits of an undo or restore job belong to the session with this prefix and the job's id.
+pub const UNDO_JOB_SESSION: &str = "undo-";
 
 /// What an undo does with files that others have changed since.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -61,7 +73,7 @@ impl FromStr for OnConflict {
 
 /// What an undo or a restore did, or would do.
 #[serde_as]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct UndoReport {
     /// The commits that were made, oldest first. Empty for a dry run, or if there was nothing to
     /// do.
@@ -80,6 +92,14 @@ pub struct UndoReport {
     /// The paths at which the work of others blocks the undo. That work is kept unless the path is
     /// listed in `discard`.
     pub kept: Vec<String>,
+    /// Selected work that is still in effect although it is not a conflict. The undo is complete only
+    /// if this list and `conflicts` are empty.
+    pub remaining: Vec<UndoRemainder>,
+    /// Backups that others made when they saved a file. They still have the undone text, and are left
+    /// unchanged.
+    pub backups: Vec<String>,
+    /// The principals whose operations were selected, as `kind:id`.
+    pub actors: Vec<String>,
     /// The mounted zones in which operations were undone. Each zone numbers its own revisions, so
     /// `revisions` and `operations` do not include theirs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -88,6 +108,46 @@ pub struct UndoReport {
     /// eventual zone was changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<crate::sites::ReplicationLevel>,
+    /// The path that leads to the zone of `revisions`, `operations` and `job`: a mount point, or `/`.
+    /// Pass it as `path_prefix` to undo one of these revisions. Earlier releases leave it empty.
+    pub zone_path: String,
+    /// The id of the job that does the work in that zone, if one was needed. `undo_job` returns its
+    /// progress and its report. Undoing the session `undo-ID` reverts the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+}
+
+impl UndoReport {
+    /// Adds the report of another zone, apart from the fields that `zone_path` applies to.
+    #[doc(hidden)]
+    pub fn include(&mut self, part: Self) {
+        self.effects.extend(part.effects);
+        self.effects.sort_by(|one, other| one.path.cmp(&other.path));
+        self.conflicts.extend(part.conflicts);
+        self.merged.extend(part.merged);
+        self.merged.sort();
+        self.kept.extend(part.kept);
+        self.remaining.extend(part.remaining);
+        self.backups.extend(part.backups);
+        self.actors.extend(part.actors);
+        self.actors.sort();
+        self.actors.dedup();
+        self.mounts.extend(part.mounts);
+        self.replication = self.replication.or(part.replication);
+    }
+}
+
+/// Selected work that an undo leaves in effect.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+pub struct UndoRemainder {
+    /// Where the work is. Absent if the caller may not see the path.
+    pub path: Option<String>,
+    /// The cause, for programs: `hidden`, `outside_path`, `moved_lines`, `merged`, `repository`,
+    /// `deleted`, `name_taken`, `zone` or `more`. Later releases may add causes.
+    pub cause: String,
+    /// Why the work remains, and what to do about it.
+    pub message: String,
 }
 
 /// The part of an undo that took place in a mounted zone.
@@ -102,6 +162,9 @@ pub struct MountUndo {
     /// The operations of that zone that were undone, oldest first.
     #[serde_as(as = "Vec<Number>")]
     pub operations: Vec<Revision>,
+    /// The id of the job that does the work in that zone, if one was needed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
 }
 
 /// A text file that others also changed, and into which the undo was merged.
@@ -189,12 +252,14 @@ pub struct UndoConflict {
     /// Whether the cause is that retention has deleted the file's earlier state, rather than later
     /// work.
     pub collected: bool,
+    /// An explanation with advice, unless the cause is simply that both sides changed the file.
+    pub message: Option<String>,
 }
 
 /// Undo operations.
 ///
 /// The operations are reverted by a new operation, which can itself be undone. Select them with
-/// exactly one of `operation`, `from` and `to`, `session` or `actor`. The request fails with
+/// one of `operation`, `save`, `from` and `to`, `session` or `actor`. The request fails with
 /// `already_exists` if the operation is already undone, with `not_found` if there is nothing to
 /// undo, and with `conflict` if later work by others depends on it and `on_conflict` is `abort`.
 #[serde_as]
@@ -204,14 +269,21 @@ pub struct UndoConflict {
 pub struct Undo {
     /// Undo the operation with this revision.
     pub operation: Option<u64>,
+    /// Undo all operations of the save that ends with this revision.
+    pub save: Option<u64>,
     /// Undo all operations from this revision up to and including `to`.
     pub from: Option<u64>,
     /// The last revision of the range that starts at `from`.
     pub to: Option<u64>,
     /// Undo all operations of this session.
     pub session: Option<String>,
-    /// Undo all operations by this principal, given as `kind:id`.
+    /// Undo all operations by this principal, given as `kind:id`. For an agent, this includes the
+    /// agents to which it delegated. With `session`, undo only the principal's part of that session.
     pub actor: Option<String>,
+    /// With `actor`, further principals whose operations count as the actor's. The node adds those to
+    /// which an agent has delegated.
+    #[serde(default)]
+    pub sub_agents: Vec<String>,
     /// With `actor`, only undo operations after this revision, time or snapshot.
     pub since: Option<At>,
     /// With `actor`, only undo operations up to this revision, time or snapshot.
@@ -234,6 +306,14 @@ pub struct Undo {
     pub paths: Vec<String>,
     /// Only undo changes at or below this path.
     pub path_prefix: Option<String>,
+    /// Give files their earlier modification times. By default, a file that changes gets the current
+    /// time, so that build tools notice it.
+    #[serde(default)]
+    pub restore_times: bool,
+    /// If the changes do not fit in one commit, start a job that makes them in several commits, instead
+    /// of failing.
+    #[serde(default)]
+    pub allow_job: bool,
     /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
     /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
@@ -261,11 +341,53 @@ pub struct Restore {
     /// it. If empty, everything is restored.
     #[serde(default)]
     pub paths: Vec<String>,
+    /// Only bring back what has been deleted since, and leave every existing file as it is.
+    #[serde(default)]
+    pub only_deleted: bool,
+    /// Give files their earlier modification times. By default, a file that changes gets the current
+    /// time, so that build tools notice it.
+    #[serde(default)]
+    pub restore_times: bool,
+    /// If the changes do not fit in one commit, start a job that makes them in several commits, instead
+    /// of failing.
+    #[serde(default)]
+    pub allow_job: bool,
     /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
     /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
+}
+
+/// Show the progress or result of a large undo or restore.
+///
+/// Only the key that started the job, and the administrators of its zone, can see it.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct GetUndoJob {
+    /// The id of the job.
+    pub id: String,
+    /// A path that leads to the job's zone: the report's `zone_path`, or the `path` of one of its
+    /// `mounts`. Defaults to `/`.
+    #[serde(default)]
+    pub path: String,
+    /// How long to wait, in milliseconds, for the job to end or pause. At most 60,000.
+    pub wait_ms: Option<u64>,
+}
+
+/// A job that makes an undo or a restore in several commits.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct UndoJob {
+    /// The job. It counts its `commits`, and the changes that are `checked` and `done` of a `total`.
+    /// At its end, it also counts the `conflicts` and the `remaining` entries of its report.
+    pub job: Job,
+    /// The report, with the first 1,000 effects, once the job has succeeded or has failed with
+    /// conflicts. It is lost when the zone closes or the node restarts.
+    pub report: Option<UndoReport>,
+    /// The kind of error with which the job failed, such as `conflict`. It is kept as long as a report.
+    pub error_kind: Option<String>,
 }
 
 /// Options for a restore.

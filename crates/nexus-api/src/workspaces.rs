@@ -217,6 +217,8 @@ pub struct MergeReport {
     pub changes: Vec<MergeChange>,
     /// The conflicts between the fork and the target.
     pub conflicts: Vec<MergeConflict>,
+    /// Backups that the merge leaves unchanged, because it applied the change to the newly saved file.
+    pub backups: Vec<String>,
 }
 
 /// One change that a merge makes in the target.

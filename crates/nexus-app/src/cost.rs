@@ -2,10 +2,11 @@
 //!
 //! Work whose cost depends on a file's size, such as an edit, sees to this itself once it knows the size.
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::*;
+use nexus_dispatch::AnyRequest;
 use nexus_dispatch::requests::{InBucket, Raw};
-use nexus_dispatch::{Answering, AnyRequest};
 use nexus_federation::BatchPart;
 use nexus_fs::objects::{DeleteBucket, DeleteObjects, ListObjects};
 use nexus_kernel::{ByteStream, Result};
@@ -13,7 +14,7 @@ use nexus_resources::cpu::offload;
 use nexus_resources::memory::{self, Growing};
 
 /// The memory for the plan of a change to a tree, and for merging one text at a time.
-const PLAN_BYTES: u64 = 32 << 20;
+pub(crate) const PLAN_BYTES: u64 = 32 << 20;
 /// The memory for one step of a batch, without its content, and the most for a whole batch.
 const STEP_BYTES: u64 = 4 << 10;
 const COMMIT_BYTES: u64 = 128 << 20;
@@ -57,6 +58,7 @@ impl Cost {
             Merge,
             MergeTexts,
             ListActivity,
+            ListDeleted,
             ReviewSession,
             DiffTrees,
             FindDuplicates,
@@ -74,6 +76,7 @@ impl Cost {
                 MeasureUsage,
                 ReadLog,
                 ListLastChanges,
+                ListSaves,
                 FindByMetadata,
                 FindByTag,
                 SubmitTasks,
@@ -101,7 +104,10 @@ impl Cost {
         }
     }
 
-    pub(crate) fn charge(self, work: Answering<'static>) -> Answering<'static> {
+    pub(crate) fn charge<T: Send + 'static>(
+        self,
+        work: BoxFuture<'static, Result<T>>,
+    ) -> BoxFuture<'static, Result<T>> {
         match self {
             Self::Light => work,
             Self::Scan => offload(work),

@@ -28,6 +28,7 @@ mod owner;
 mod record;
 mod registry;
 mod task;
+mod undo;
 mod work;
 
 pub(crate) use housekeeping::Scheduler;
@@ -35,6 +36,7 @@ pub(crate) use import::{BACKUP, ImportRequest};
 pub(crate) use job_handle::JobHandle;
 pub(crate) use registry::JobAction;
 pub(crate) use task::Task;
+pub(crate) use undo::{UndoRequest, UndoTask, no_undo_job};
 pub(crate) use work::{sync_store, tables};
 
 /// The longest time that a request may wait for a job.
@@ -45,7 +47,7 @@ const SAVE_WITHIN: Duration = Duration::from_secs(1);
 /// The jobs of a writable zone. Dropping this value stops the jobs as a crash would.
 ///
 /// The caller of each method must have checked that the request comes from an administrator of the
-/// zone.
+/// zone. The exceptions are the methods for undo jobs, which anybody may start.
 #[derive(nexus_macros::SendSync)]
 pub struct Jobs {
     registry: Arc<Registry>,
@@ -187,7 +189,7 @@ impl Jobs {
             .await
     }
 
-    /// Returns whether an administrator's job is running, which a move of the zone would interrupt.
+    /// Returns whether a caller's job is running, which a move of the zone would interrupt.
     pub(crate) fn is_busy(&self) -> bool {
         let running = self
             .registry

@@ -30,6 +30,7 @@ fn by_path(request: &AnyRequest) -> Option<Vec<Reach<'_>>> {
     reach! { request, |r|
         CheckReady => [];
         Watch => [];
+        GetUndoJob => [];
         Raw<v1::SiteMessage> => [];
         Raw<v1::ScimRequest> => [];
         Raw<v1::DescribePeerRequest> => [];

@@ -6,11 +6,11 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::commands::{
     agents, archive, cluster, completions, conflicts, console, context, copy, credentials, cursors,
-    delegate, diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance,
-    mcp, memories, metadata, models, mount, mount_store, names, passages, playbooks, profile,
-    quotas, read, records, refusals, relations, retention, runs, search, sessions, sharing, skills,
-    snapshot, sql, subscriptions, trajectories, undo, uploads, users, watch, workflow, workspace,
-    write, zone,
+    delegate, deleted, diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log,
+    maintenance, mcp, memories, metadata, models, mount, mount_store, names, passages, playbooks,
+    profile, quotas, read, records, refusals, relations, restore, retention, runs, search,
+    sessions, sharing, skills, snapshot, sql, subscriptions, trajectories, undo, uploads, users,
+    watch, workflow, workspace, write, zone,
 };
 use crate::connection::Connection;
 
@@ -125,7 +125,7 @@ commands! {
     /// List the versions of a file
     #[command(alias = "version")]
     Versions(history::Versions),
-    /// Show the versions of a file, or the log of a directory
+    /// Show the saves of a file, or the log of a directory
     History(history::History),
     /// Compare two versions of a file, or a directory at two points in time
     Diff(diff::Diff),
@@ -139,7 +139,9 @@ commands! {
     /// Revert one operation, a range of operations or a whole session
     Undo(undo::Undo),
     /// Restore a file or directory to its state at an earlier point
-    Restore(undo::Restore),
+    Restore(restore::Restore),
+    /// List deleted files and directories, and who deleted them
+    Deleted(deleted::Deleted),
     /// Show the operation log: who changed what, and when
     Log(log::Log),
     /// List sessions: who worked when, and how much they changed

@@ -1,10 +1,10 @@
 //! Formats sizes, counts, permissions and untrusted text for display.
 
+pub(crate) use nexus_api::quoting::shell_word;
 pub(crate) use nexus_api::time::format_rfc3339 as rfc3339;
 use nexus_client::{FileKind, Stat};
 
 use crate::style::Style;
-use crate::terminal::is_unsafe;
 
 /// Formats a size with a binary unit, such as `12 B`, `3.4 KiB` or `120 MiB`.
 pub(crate) fn size(bytes: u64) -> String {
@@ -112,23 +112,6 @@ pub(crate) fn printable_lines(lines: impl IntoIterator<Item: AsRef<str>>) -> Str
         .map(|line| printable(line.as_ref()))
         .collect::<Vec<_>>()
         .join("\n")
-}
-
-/// Quotes text as one shell word, for a command that the user can copy.
-pub(crate) fn shell_word(text: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-+@%:,=".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    if !text.contains(is_unsafe) {
-        return format!("'{}'", text.replace('\'', "'\\''"));
-    }
-    let escaped = text.chars().map(|c| match c {
-        '\'' | '\\' => format!("\\{c}"),
-        c if is_unsafe(c) => format!("\\u{:04x}", u32::from(c)),
-        c => c.to_string(),
-    });
-    format!("$'{}'", escaped.collect::<String>())
 }
 
 #[cfg(test)]

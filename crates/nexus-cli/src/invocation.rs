@@ -11,7 +11,7 @@ use crate::args::Cli;
 use crate::connection::Extras;
 use crate::profile::Profile;
 use crate::report::{self, Verbosity};
-use crate::{habits, help, synonyms, zones};
+use crate::{advice, habits, help, synonyms, zones};
 
 const GLOBAL: &str = "Global options";
 /// The id of `-q`. It differs from the id of the `-q` that `grep` and `run` define themselves.
@@ -58,6 +58,7 @@ impl Cli {
         {
             cli.connection.url = profile.url;
         }
+        advice::remember(&matches, zone.as_deref());
         if let Some(zone) = zone {
             cli.connection.url = format!("{}/zone:{zone}", zones::of_node(&cli.connection.url));
         }

@@ -4,6 +4,7 @@
 //! arguments with a `run` method, in a module under `commands`. Code that several commands share,
 //! such as tree transfers, the archive format and output, is in the other top-level modules.
 
+mod advice;
 mod app;
 pub mod archive;
 mod args;

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::terminal::{self, say};
-use crate::{format, known_nodes};
+use crate::{advice, format, known_nodes};
 
 /// How much is printed in addition to results, warnings and errors.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(crate) fn verbosity() -> Verbosity {
 pub(crate) fn report(error: &Error, as_json: bool) -> Exit {
     say(&match as_json {
         true => terminal::escaped_json(&error_json(error).to_string()),
-        false => text(error),
+        false => advice::completed(&text(error)),
     });
     error.kind().into()
 }
@@ -69,7 +69,7 @@ pub(crate) fn confirmation(text: String) -> String {
 
 /// Writes one escaped line to standard error.
 pub(crate) fn aside(line: &str) {
-    say(&format::printable(line));
+    say(&format::printable(&advice::completed(line)));
 }
 
 /// Returns whether progress should be shown: standard error is a terminal, and `--quiet` is not

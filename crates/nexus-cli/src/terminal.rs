@@ -8,16 +8,12 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{Write, stderr};
 use std::sync::LazyLock;
 
+use nexus_api::quoting::is_unsafe;
+
 /// A placeholder for the escape character in this program's own colour codes, which is replaced
 /// after the surrounding text has been escaped. It is random, so no file or name can contain it.
 pub(crate) static OWN_ESCAPE: LazyLock<String> =
     LazyLock::new(|| format!("\u{e000}{:016x}", RandomState::new().hash_one(())));
-
-/// Whether a character is a control character, changes the direction of text, or separates lines in Unicode only.
-pub(crate) fn is_unsafe(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
 
 /// Escapes unsafe characters, except for tabs and line endings.
 pub(crate) fn escaped(text: &str) -> String {

@@ -41,7 +41,9 @@ impl Texts for Vec<String> {
 
 /// Implements [`Outward`] for structs. Each field is marked as holding a `path`, a `name`, a lock's
 /// `resource`, a `diff`, the directory that is closed to `guests`, or another
-/// `part` of a response. A `private` field is cleared for peers.
+/// `part` of a response. A `private` field is cleared for peers. An optional path that is `inside` is
+/// cleared if it lies outside the mounted directory. A `zone` is a path that an earlier release leaves
+/// empty for `/`.
 macro_rules! outward {
     ($($type:ty { $($kind:ident $field:ident),* })*) => {$(
         impl Outward for $type {
@@ -53,6 +55,17 @@ macro_rules! outward {
     )*};
     (@path $mapping:ident $field:expr) => {
         $field.texts().iter_mut().try_for_each(|path| $mapping.path(path))?
+    };
+    (@inside $mapping:ident $field:expr) => {
+        if let Some(path) = &mut $field && !$mapping.try_path(path)? {
+            $field = None;
+        }
+    };
+    (@zone $mapping:ident $field:expr) => {
+        match $field.is_empty() {
+            true => $field.clone_from(&$mapping.outer),
+            false => $mapping.path(&mut $field)?,
+        }
     };
     (@name $mapping:ident $field:expr) => {
         $field.texts().iter_mut().for_each(|name| $mapping.name(name))
@@ -84,6 +97,7 @@ outward! {
     Edited { diff diff, part stat }
     FileBytes { part stat }
     Version { name author }
+    Save { name author, inside path }
     ConflictPage { part conflicts }
     SiteConflict { path path, name author, name winner_author }
     ActivityPage { part sessions }
@@ -99,7 +113,13 @@ outward! {
     LineagePage { part file, part entries }
     LineageFile { path path, path path_now }
     LineageEntry { part source, part file, name actor }
-    UndoReport { part effects, part conflicts, part merged, path kept, part mounts }
+    UndoReport {
+        part effects, part conflicts, part merged, path kept, part remaining, path backups,
+        name actors, part mounts, zone zone_path
+    }
+    UndoRemainder { inside path }
+    UndoJob { part job, part report }
+    Job { name started_by }
     UndoEffect { path path, path from }
     UndoConflict { path path, name actor }
     UndoMerged { path path }
@@ -204,6 +224,18 @@ impl Outward for Recollection {
                 *note = format!("{before}/{}", after.strip_prefix('/').unwrap_or(after));
             }
             note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
+        }
+        Ok(())
+    }
+}
+
+impl Outward for DeletionPage {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        for mut deletion in std::mem::take(&mut self.deletions) {
+            if mapping.try_path(&mut deletion.path)? {
+                mapping.name(&mut deletion.actor);
+                self.deletions.push(deletion);
+            }
         }
         Ok(())
     }

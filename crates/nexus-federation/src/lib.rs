@@ -18,6 +18,7 @@
 //! | `two_phase` | Batches and renames that are atomic across zones |
 //! | `replica` | A zone whose Raft group spans sites: its isolation, and forwarding to its leader |
 //! | `sites`, `mechanisms` | Consistency modes, and zones that have copies at several sites |
+//! | `sub_agents` | The agents whose work an undo of their delegator includes, in every zone |
 //! | `tree_watch` | The change feeds of several zones as one stream |
 #![deny(missing_docs)]
 
@@ -54,6 +55,7 @@ mod sites;
 mod space;
 mod splitting;
 mod state;
+mod sub_agents;
 mod topology;
 mod trash;
 mod tree_watch;
@@ -68,5 +70,6 @@ pub use sent::SentPrincipal;
 pub use site::{Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite, is_root_administrator};
 pub use sites::is_site_credential;
 pub use state::{Federation, NewRouter, keep_revocations, session};
+pub use sub_agents::add_sub_agents;
 pub use tree_watch::watch_tree;
 pub use two_phase::BatchPart;

@@ -168,6 +168,10 @@ impl Mapping {
                 *value = paths.join(", ");
             } else if ["holder", "actor"].contains(&name) {
                 self.name(value);
+            } else if name == "actors" {
+                let mut actors: Vec<String> = value.split(", ").map(str::to_owned).collect();
+                actors.iter_mut().for_each(|actor| self.name(actor));
+                *value = actors.join(", ");
             }
         }
         error

@@ -260,6 +260,8 @@ fn history(rules: &mut Rules) {
         GetRevision => p;
         WaitForReplication => p.enters([&mut r.path]);
         ListVersions => p.enters([&mut r.path]);
+        ListSaves => p.enters([&mut r.path]);
+        ListDeleted => p.enters([&mut r.path]);
         ListVersionSources => p.enters([&mut r.path]);
         ListConflicts => p.enters([&mut r.path]);
         ResolveConflict => p.entries([&mut r.path]).entries(&mut r.restore_to);
@@ -276,7 +278,8 @@ fn history(rules: &mut Rules) {
         DiffTrees => p.enters([&mut r.path]).enters(&mut r.to_path).at(&r.from);
         TraceLineage => p.enters([&mut r.path]).at(&r.at);
         Undo => p.enters(&mut r.path_prefix).entries(&mut r.discard).entries(&mut r.paths)
-            .names(&mut r.actor).durability(r.durability);
+            .names(&mut r.actor).names(&mut r.sub_agents).durability(r.durability);
+        GetUndoJob => p.searches(&mut r.path);
         Restore => {
             let absolute = r.paths.iter_mut().filter(|path| path.starts_with('/'));
             p.enters([&mut r.path]).enters(absolute).at(&r.at).durability(r.durability)

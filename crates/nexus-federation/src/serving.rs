@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nexus_api::{ErasePath, EraseReport, TRASH_DIRECTORY};
+use nexus_api::{ErasePath, EraseReport, TRASH_DIRECTORY, Undo};
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_kernel::Error;
 
@@ -46,6 +46,7 @@ impl Site {
             && caller.via.is_empty()
             && narrowing.is_none()
             && !erases
+            && (request.get::<Undo>().is_none() || self.state.roots.all().is_empty())
             && !two_phase::is_from_coordinator(&request)
         {
             return self.own.dispatch(caller, request);

@@ -8,6 +8,7 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::check_actor;
 
+use crate::identity::before as previous;
 use crate::log::{Change, ChangeKind, Heads, Record};
 use crate::path;
 use crate::session::Session;
@@ -126,8 +127,4 @@ async fn visible_commit(files: &Session, revision: Revision) -> Result<Option<Re
 pub(crate) fn moved_from(change: &Change) -> Option<&str> {
     let is_move = matches!(change.kind, ChangeKind::FileRename | ChangeKind::DirRename);
     change.old_path.as_deref().filter(|_| is_move)
-}
-
-const fn previous(revision: Revision) -> Revision {
-    Revision(revision.0.saturating_sub(1))
 }

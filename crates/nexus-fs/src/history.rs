@@ -16,6 +16,8 @@ use crate::types::{
 };
 use crate::writes::{Extra, REWRITES_MAX, busy};
 
+mod deleted;
+mod saves;
 mod states;
 
 pub(crate) use states::State;
@@ -211,4 +213,15 @@ fn check_limit(limit: usize) -> Result<()> {
     )
     .with("limit", limit)
     .with("limit_max", VERSIONS_LIMIT_MAX))
+}
+
+/// Returns the number of saves or deletions to list.
+fn page_size(limit: Option<u32>) -> Result<usize> {
+    match limit.map_or(100, |limit| limit as usize) {
+        0 => Err(Error::invalid("the limit must be at least 1")),
+        limit @ ..=VERSIONS_LIMIT_MAX => Ok(limit),
+        limit => Err(
+            Error::limit("a page has at most 10000 entries; lower the limit").with("limit", limit),
+        ),
+    }
 }

@@ -81,6 +81,7 @@ mod hidden_versions;
 mod history;
 mod housekeeping;
 mod idempotency;
+mod identity;
 mod lineage;
 mod list;
 mod locator;
@@ -220,7 +221,8 @@ pub use types::{
 };
 pub use undo::{
     OnConflict, RestoreOptions, UNDO_DISCARD_MAX, UNDO_OPERATIONS_MAX, UndoConflict, UndoEffect,
-    UndoKind, UndoLines, UndoMerged, UndoOptions, UndoReport, UndoWhat, check_undo_paths,
+    UndoKind, UndoLines, UndoMerged, UndoOptions, UndoProgress, UndoRemainder, UndoReport,
+    UndoWhat, check_undo_paths,
 };
 pub use uploads::{UPLOAD_AGE_MAX, UPLOADS_BYTES_MAX, UPLOADS_MAX, Upload};
 pub use workspaces::{

@@ -64,6 +64,31 @@ pub(crate) async fn run(zone: Arc<Shared>) {
 }
 
 impl Session {
+    /// Waits until a directory is purged, if it is in a deleted tree.
+    pub(crate) async fn await_purge(&self, directory: u64) -> Result<()> {
+        const POLL: Duration = Duration::from_millis(5);
+        const STALL_MAX: Duration = Duration::from_secs(60);
+        let view = self.zone.view(crate::At::Latest).await?;
+        let Some(top) = view.detached_top(directory).await? else {
+            return Ok(());
+        };
+        let (mut progress, mut stalled) = (None, Duration::ZERO);
+        while let Some(queued) = self.zone.first_row(keys::purges_of(top)).await? {
+            self.caller.check_may_continue()?;
+            stalled = match progress.replace(queued.value.revision) == Some(queued.value.revision) {
+                true => stalled + POLL,
+                false => Duration::ZERO,
+            };
+            if stalled > STALL_MAX {
+                return Err(Error::unavailable(
+                    "the node has not finished deleting this directory; try again later",
+                ));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        Ok(())
+    }
+
     /// Tries to purge every queued tree, and returns the first error.
     async fn purge_all_queued(&self) -> Result<()> {
         let view = self.zone.view(crate::At::Latest).await?;

@@ -19,33 +19,52 @@ use crate::steps::ATTEMPTS_MAX;
 use crate::types::At;
 
 mod apply;
+mod attempts;
+mod attributes;
 mod chosen;
 mod classify;
 mod collect;
+mod comparison;
 mod conflicts;
 mod deleted_versions;
 mod discard;
 mod engine;
 mod exclusions;
+mod files;
+mod finalise;
 mod force;
 mod groups;
 pub(crate) mod held;
+mod job;
+mod limits;
 mod lines;
 mod marks;
+mod meanwhile;
+mod merges;
+mod outcome;
+mod parents;
+mod partition;
 mod places;
 mod plan;
 mod rebuild;
 mod rebuild_preview;
+mod remainder;
 mod removal;
 mod report;
+mod request;
 mod restore;
 mod returning;
 mod rows;
+mod selection;
 mod structure;
-mod successors;
 mod text_merge;
 mod texts;
 mod timeline;
+mod times;
+mod traces;
+mod trees;
+mod undelete;
+mod units;
 mod values;
 mod version_chain;
 mod visibility;
@@ -53,10 +72,11 @@ mod work;
 
 pub use chosen::check_undo_paths;
 pub use discard::UNDO_DISCARD_MAX;
-pub use nexus_api::{OnConflict, UndoConflict, UndoLines, UndoMerged};
+pub use job::UndoProgress;
+pub use nexus_api::{OnConflict, UndoConflict, UndoLines, UndoMerged, UndoRemainder};
 pub use restore::RestoreOptions;
 
-/// The maximum number of operations that one undo reverts.
+/// The maximum number of operations that an undo reverts in one commit.
 pub const UNDO_OPERATIONS_MAX: usize = 100_000;
 
 /// Which operations to undo.
@@ -133,6 +153,12 @@ pub struct UndoReport {
     /// The paths at which work by other operations blocks the undo and is kept. Pass them to
     /// [`undo_discarding`](crate::Session::undo_discarding) to discard that work.
     pub kept: Vec<String>,
+    /// Selected work that is still in effect although it is not a conflict.
+    pub remaining: Vec<UndoRemainder>,
+    /// Backups that others made of the undone text when they saved a file. They are left unchanged.
+    pub backups: Vec<String>,
+    /// The principals whose operations were selected.
+    pub actors: Vec<String>,
 }
 
 /// The effect of an undo on one file or directory.

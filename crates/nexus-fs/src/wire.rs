@@ -82,7 +82,9 @@ conversions! {
         effects: each(report.effects),
         replication: None,
         mounts: Vec::new(),
-        ..report.{revisions, operations, conflicts, merged, kept}
+        zone_path: "/".to_owned(),
+        job: None,
+        ..report.{revisions, operations, conflicts, merged, kept, remaining, backups, actors}
     }
     snapshot: Snapshot => api::Snapshot {
         directory: snapshot.directory.0,
@@ -109,7 +111,7 @@ conversions! {
     report: MergeReport => api::MergeReport {
         changes: each(report.changes),
         conflicts: each(report.conflicts),
-        ..report.{fork, into, base, merged, revision, applied}
+        ..report.{fork, into, base, merged, revision, applied, backups}
     }
 }
 

@@ -194,7 +194,8 @@ pub(crate) async fn restore(call: &Call, request: RestoreSnapshot) -> Outcome {
     let path = named(request.workspace_path)?;
     let snapshot = numbered(call, &path, request.snapshot_number).await?;
     let at = point(&snapshot);
-    let effects = call.run(ask!(Restore { path, at })).await?.effects;
+    let report = call.run(ask!(Restore { path, at })).await?;
+    let effects = &report.effects;
     let deleted = effects
         .iter()
         .filter(|effect| effect.kind == UndoKind::Remove)
@@ -202,6 +203,9 @@ pub(crate) async fn restore(call: &Call, request: RestoreSnapshot) -> Outcome {
     Reply::of(&json!({
         "files_restored": effects.len() - deleted,
         "files_deleted": deleted,
+        "conflicts": report.conflicts,
+        "remaining": report.remaining,
+        "backups": report.backups,
         "snapshot_info": described(call, &snapshot).await?,
     }))
 }

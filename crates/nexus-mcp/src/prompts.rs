@@ -106,7 +106,7 @@ async fn review(files: &ZoneClient, arguments: JsonObject) -> Result<String> {
          emptied or truncated, for changes that its purpose does not explain, and for \
          other people's work that it replaced; the tool `history` shows the diff of a \
          version. Then say what to keep and what to undo. `undo` reverts one operation, \
-         or the whole session with `run`; with `preview` it only reports what would \
+         or the whole session with `run`, and needs `path` in a mounted zone; with `preview` it only reports what would \
          happen. Undo nothing before I agree. These are the session's operations, newest \
          first:\n\n{operations}"
     ))

@@ -140,7 +140,7 @@ tools! { FILES:
     delete, Replaces, change::delete, change::Delete:
         "Delete a file, or a directory and its contents. `undo` restores it.";
     history, Reads, history::history, history::History:
-        "Show who changed what and when: the versions of a file, or the operations below \
+        "Show who changed what and when: the saves of a file, or the operations below \
          a directory. With `version`, show that version's diff.";
     undo, Replaces, undo::undo, undo::Undo:
         "Revert one operation, or everything in one agent session. Later changes by \

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_api::ROOT_ZONE;
+use nexus_api::{MOUNT_SESSION, ROOT_ZONE};
 use nexus_host::OpenNode;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -419,7 +419,7 @@ async fn mount_root(
     mount: &MountConfig,
     served: Option<(App, Services)>,
 ) -> Result<Mount> {
-    let run = format!("mount:{}", mount.directory.display());
+    let run = format!("{MOUNT_SESSION}{}", mount.directory.display());
     let context = Context {
         on_behalf_of: mount.on_behalf_of.clone(),
         session: Some(run.into()),

@@ -29,6 +29,7 @@ mod people;
 mod quotas;
 mod records;
 mod review;
+mod saves;
 mod sharing;
 mod sites;
 mod skills;
@@ -361,6 +362,7 @@ lists! {
     Workflow = ListWorkflowsResponse { workflows };
     WorkflowTool = ListWorkflowToolsResponse { tools };
     LastChange = ListLastChangesResponse { changes };
+    Save = ListSavesResponse { saves };
     Version = VersionsResponse { versions };
     Duplicates = DuplicatesResponse { sets };
     RetentionPolicy = ListRetentionResponse { policies };

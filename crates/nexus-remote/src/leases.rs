@@ -124,7 +124,8 @@ impl Leases {
             .iter()
             .filter(|change| !change.kind.leaves_files());
         self.recall(changes.flat_map(|change| {
-            let parent = (!change.keeps_names()).then_some(change.parent);
+            let parent =
+                (!change.keeps_names() || record.operation.is_some()).then_some(change.parent);
             [Some(change.ino), parent, change.old_parent]
                 .into_iter()
                 .flatten()

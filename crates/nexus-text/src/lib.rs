@@ -1,11 +1,12 @@
-//! Text utilities: decoding, line diffs and merges in bounded time, and expansion of paths in
-//! settings. This crate is internal to Nexus.
+//! Text utilities: decoding, line diffs and merges in bounded time, expansion of paths in
+//! settings, and the names of SQLite's files. This crate is internal to Nexus.
 #![deny(missing_docs)]
 
 mod diff;
 mod encoding;
 mod lines;
 mod paths;
+pub mod sqlite;
 
 pub use diff::{Replacement, diff_lines, diff_tokens, equal_pairs};
 pub use encoding::decode;

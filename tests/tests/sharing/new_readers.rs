@@ -38,7 +38,7 @@ fn copies_forks_moves_and_links_warn_of_new_readers() {
         ("mv /team/c /g", "/g", "everyone with a key"),
     ] {
         let expected = format!(
-            "warning: {path} can now be read by {readers}; use `nexus undo` to revert this\n"
+            "warning: {path} can now be read by {readers}; use `nexus undo --last` to revert this\n"
         );
         assert_eq!(warnings(&admin, line), expected, "{line}");
     }

@@ -62,7 +62,8 @@ impl JobHandle {
         let owner = self
             .read(|it| Some(it.owner.clone()))
             .ok_or_else(stopping)?;
-        owner.files(&self.zone()?).await
+        let needs_admin = self.read(|it| it.work.as_undo().is_none());
+        owner.files(&self.zone()?, needs_admin).await
     }
 
     pub(super) fn is_automatic(&self) -> bool {

@@ -1,9 +1,11 @@
 //! The stored form of a job: a zone setting whose value is JSON. Settings have no history and are
 //! not in the operation log, so a checkpoint only overwrites one row.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use nexus_api::{Job, JobState, StartJob, ask};
-use nexus_kernel::{Error, Timestamp};
+use nexus_api::{Job, JobState, StartJob, UndoReport, ask};
+use nexus_kernel::{Error, Kind, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -27,6 +29,12 @@ pub(super) struct Record {
     /// Whether the job has begun a last step that cannot be stopped or repeated.
     #[serde(skip)]
     pub is_committing: bool,
+    /// The report of an undo. It is not stored, because it names files.
+    #[serde(skip)]
+    pub report: Option<Arc<UndoReport>>,
+    /// The kind of error with which the job failed.
+    #[serde(skip)]
+    pub error_kind: Option<Kind>,
 }
 
 impl Record {
@@ -37,6 +45,8 @@ impl Record {
             owner: JobOwner::System,
             cursor: None,
             is_committing: false,
+            report: None,
+            error_kind: None,
         }
     }
 
@@ -60,6 +70,9 @@ impl Record {
     pub(super) fn encode(mut self) -> Bytes {
         // A cursor may contain a file's name, which must not outlast the job.
         self.cursor.take_if(|_| self.job.state.has_ended());
+        if let Task::Undo(undo) = &mut self.work {
+            undo.prepare_to_store(&mut self.job);
+        }
         serde_json::to_vec(&self)
             .expect("a job always serialises to JSON")
             .into()

@@ -16,8 +16,11 @@ use crate::WeakZone;
 
 const PAGE: usize = 200;
 /// The maximum numbers of unfinished and of finished background jobs that administrators started.
+/// Other callers share as many unfinished jobs again, and finished undo jobs are counted apart.
 const UNENDED_MAX: usize = 32;
 const ENDED_MAX: usize = 100;
+/// The maximum number of unfinished jobs of one user or agent who is not an administrator.
+const UNENDED_OF_ONE_MAX: usize = 8;
 /// The maximum number of finished automatic jobs of each task.
 const AUTOMATIC_MAX: usize = 5;
 
@@ -107,7 +110,11 @@ impl Registry {
     /// and the others never exclude each other.
     pub(super) async fn record(&self, new: Record) -> Result<Entry> {
         let _guard = self.write_lock.lock().await;
-        let peers = self.unended(|it| it.job.background && it.job.automatic == new.job.automatic);
+        let peers = self.unended(|it| {
+            it.job.background
+                && it.job.automatic == new.job.automatic
+                && it.work.is_unprivileged() == new.work.is_unprivileged()
+        });
         if let Some(same) = peers
             .iter()
             .find(|it| it.borrow().work.is_same_work(&new.work))
@@ -122,6 +129,15 @@ impl Registry {
         if peers.len() >= UNENDED_MAX {
             let message = "too many jobs are unfinished; wait for some to finish, or cancel them";
             return Err(Error::limit(message).with("jobs_max", UNENDED_MAX));
+        }
+        let own = peers
+            .iter()
+            .filter(|it| it.borrow().job.started_by == new.job.started_by)
+            .count();
+        if new.work.is_unprivileged() && own >= UNENDED_OF_ONE_MAX {
+            let message =
+                "too many of your undos and restores are unfinished; wait for one to finish";
+            return Err(Error::limit(message).with("jobs_max", UNENDED_OF_ONE_MAX));
         }
         self.store(new.clone()).await?;
         Ok(self.enter(new))
@@ -211,6 +227,7 @@ impl Registry {
             return Ok(());
         }
         finish(&mut record.job, failure, self.now());
+        record.error_kind = failure.map(Error::kind);
         match failure {
             None => tracing::info!("job succeeded"),
             Some(error) => tracing::warn!(?error, "job failed"),
@@ -224,11 +241,12 @@ impl Registry {
     /// Removes the oldest finished jobs that `ending` displaces. A failed removal is retried when
     /// the next job ends.
     async fn make_room_for(&self, ending: &Job) {
+        let is_undo = |job: &Job| matches!(job.task.as_str(), "undo" | "restore");
         let mut ended = self.list();
         ended.retain(|job| {
             let is_peer = match ending.automatic {
                 true => job.automatic && job.task == ending.task,
-                false => !job.automatic && job.background,
+                false => !job.automatic && job.background && is_undo(job) == is_undo(ending),
             };
             is_peer && job.state.has_ended()
         });

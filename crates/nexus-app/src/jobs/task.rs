@@ -6,6 +6,7 @@ use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::import::Import;
+use super::undo::UndoTask;
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -17,6 +18,7 @@ pub(crate) enum Task {
     RebuildRecords,
     SyncStore { path: String },
     Import(Import),
+    Undo(Box<UndoTask>),
 }
 
 impl Task {
@@ -30,12 +32,29 @@ impl Task {
             Self::RebuildRecords => ("rebuild_records", JobKind::RebuildRecords),
             Self::SyncStore { .. } => ("sync_store", JobKind::SyncStore),
             Self::Import(_) => ("import", JobKind::SyncStore),
+            Self::Undo(undo) if undo.is_restore => ("restore", JobKind::SyncStore),
+            Self::Undo(_) => ("undo", JobKind::SyncStore),
         }
+    }
+
+    pub(super) fn as_undo(&self) -> Option<&UndoTask> {
+        match self {
+            Self::Undo(undo) => Some(undo),
+            _ => None,
+        }
+    }
+
+    /// Returns whether somebody who is not an administrator asked for this work.
+    pub(super) fn is_unprivileged(&self) -> bool {
+        self.as_undo().is_some_and(|undo| !undo.by_administrator)
     }
 
     pub(super) fn is_same_work(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Import(one), Self::Import(other)) => one.zone == other.zone,
+            (Self::Undo(one), Self::Undo(other)) => {
+                one.dry_run == other.dry_run && one.has_request_of(other)
+            }
             _ => self == other,
         }
     }

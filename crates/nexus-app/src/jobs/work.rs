@@ -69,6 +69,7 @@ async fn attempt(task: &Task, job: &JobHandle, inputs: &mut Inputs) -> Result<()
         Task::Verify => maintenance::verify_all(files, job).await,
         Task::RebuildRecords => rebuild(tables(inputs.records.as_deref())?, rebuilding, job).await,
         Task::SyncStore { path } => sync_store(files, path, job).await.map(drop),
+        Task::Undo(undo) => undo.run(files.context(), job).await,
         Task::Import(import) => {
             import
                 .run(files.context(), job, &mut inputs.requester)

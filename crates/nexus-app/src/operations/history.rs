@@ -2,8 +2,8 @@
 
 use futures::StreamExt;
 use nexus_api::{
-    DiffFiles, DiffTrees, GetRevision, ListActivity, ListLastChanges, ListVersions, ReadLog,
-    ReviewSession, Rollback, Sync, TraceLineage, convert,
+    DiffFiles, DiffTrees, GetRevision, ListActivity, ListDeleted, ListLastChanges, ListSaves,
+    ListVersions, ReadLog, ReviewSession, Rollback, Sync, TraceLineage, convert,
 };
 use nexus_dispatch::Items;
 use nexus_dispatch::requests::ListVersionSources;
@@ -34,6 +34,8 @@ pub(super) fn serve(table: &mut Table) {
         });
         Ok(paired.collect())
     });
+    table.serve(|call, request: ListSaves| async move { call.files.list_saves(request).await });
+    table.serve(|call, request: ListDeleted| async move { call.files.list_deleted(request).await });
     table.change(|call, request: Rollback| async move {
         let changed = call
             .files

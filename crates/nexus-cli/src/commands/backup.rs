@@ -9,6 +9,7 @@ use nexus_api::{
 use nexus_backup::Repository;
 use nexus_client::{Error, Result};
 
+use crate::advice;
 use crate::app::App;
 use crate::exit::Exit;
 use crate::style::Style;
@@ -213,11 +214,13 @@ async fn status(app: &mut App) -> Result<()> {
                 lines
             }
             None if status.every_seconds.is_some() => {
-                vec!["no backup has been made yet; `nexus backup` makes one in the node's bucket now".into()]
+                vec![advice::completed(
+                    "no backup has been made yet; `nexus backup` makes one in the node's bucket now",
+                )]
             }
-            None => vec![
-                "no backup has been made; run `nexus backup FOLDER`, or plain `nexus backup` if the node's contents are in a bucket".into(),
-            ],
+            None => vec![advice::completed(
+                "no backup has been made; run `nexus backup FOLDER`, or plain `nexus backup` if the node's contents are in a bucket",
+            )],
         };
         let every = status.every_seconds;
         lines.extend(every.map(|every| format!("the metadata is backed up every {every} s")));

@@ -14,7 +14,7 @@ use crate::exit::Exit;
 use crate::format::{self, printable_lines, shell_word};
 use crate::report::note;
 use crate::style::Style;
-use crate::zones;
+use crate::{advice, zones};
 
 mod personal;
 mod settings;
@@ -150,10 +150,10 @@ impl Zone {
     async fn enter(app: &App, name: String) -> Result<Self> {
         let node = zones::of_node(app.url());
         let (url, nexus) = match name.as_str() {
-            ROOT_ZONE => (node.to_owned(), "nexus".to_owned()),
+            ROOT_ZONE => (node.to_owned(), advice::on_node()),
             name => (
                 format!("{node}/zone:{name}"),
-                format!("nexus --zone {}", shell_word(name)),
+                format!("{} --zone {}", advice::on_node(), shell_word(name)),
             ),
         };
         let client = app.client_at(&url).await?;
@@ -233,8 +233,9 @@ async fn backup(client: &Client, now: Timestamp) -> Result<Option<Risk>> {
         (None, Some(_)) => return Ok(None),
     };
     let fix = match status.every_seconds {
-        Some(_) => "nexus backup",
-        None => "nexus backup ~/nexus-backups    # better: a folder on another disk, or a bucket",
+        Some(_) => "backup",
+        None => "backup ~/nexus-backups    # better: a folder on another disk, or a bucket",
     };
+    let fix = format!("{} {fix}", advice::on_node());
     Ok(Some(Check::Backup.risk(problem, fix)))
 }

@@ -48,7 +48,8 @@ impl Erase {
         if !report.unfinished.is_empty() {
             app.exit = Exit::Failure;
         }
-        app.out.show_value(&report, |_| text(&report))
+        app.out
+            .show_value(&report, |_| crate::advice::completed(&text(&report)))
     }
 }
 

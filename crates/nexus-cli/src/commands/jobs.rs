@@ -18,8 +18,9 @@ const WAIT_MS: u64 = 20_000;
 #[command(after_help = "\
 This command is for administrators. A job that is started here keeps running after the command
 exits, and resumes from its last checkpoint after a restart or a failover. It fails if the key that
-started it is revoked. `nexus zones restore` and `nexus records rebuild` also start jobs, and
-commands such as `nexus gc` and `nexus verify` are listed as jobs while they run.
+started it is revoked. `nexus zones restore`, `nexus records rebuild` and a large undo or restore
+also start jobs, and commands such as `nexus gc` and `nexus verify` are listed as jobs while they
+run.
 
 Examples:
   nexus jobs start verify

@@ -158,7 +158,8 @@ impl Create {
             {
                 note(&format!(
                     "{prefix} does not exist yet, and the key cannot create its parent \
-                     directories; create it with `nexus mkdir -p {prefix}`"
+                     directories; create it with `nexus mkdir -p {}`",
+                    format::shell_word(&prefix)
                 ));
             }
         }

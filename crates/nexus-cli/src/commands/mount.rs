@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use nexus_api::MOUNT_SESSION;
 use nexus_api::{MountZone, ask};
 use nexus_client::{Client, Error, Kind, Result};
 use nexus_dispatch::{Remote, ZoneClient};
@@ -179,7 +180,7 @@ impl Mount {
 
     /// Returns the session name that the log records for the mount's changes.
     fn run_name(&self) -> Option<String> {
-        let name = format!("mount:{}", self.directory.display());
+        let name = format!("{MOUNT_SESSION}{}", self.directory.display());
         (name.is_ascii() && name.len() <= NAME_BYTES_MAX).then_some(name)
     }
 

@@ -133,7 +133,7 @@ fn report(usage: &StorageUsage) -> String {
             "{:<10} {:>10}  {}",
             part.name,
             size(part.bytes),
-            part.advice
+            crate::advice::completed(&part.advice)
         ));
     }
     if !usage.largest.is_empty() {

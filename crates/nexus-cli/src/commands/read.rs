@@ -184,10 +184,9 @@ fn text(path: &PastPath, stat: &nexus_client::Stat, style: Style) -> String {
             .as_ref()
             .map(|target| format!("  target    {}", printable(target))),
     );
-    lines.extend(
-        stat.mount
-            .then(|| "  mount     leads into another zone; see `nexus zones mounts`".to_owned()),
-    );
+    lines.extend(stat.mount.then(|| {
+        crate::advice::completed("  mount     leads into another zone; see `nexus zones mounts`")
+    }));
     lines.join("\n")
 }
 

@@ -282,7 +282,8 @@ impl Action {
             Self::List => show::list(app, &runs.list()?),
             Self::Log { name } => {
                 let run = runs.look(&name)?;
-                run.fork().inspect(|_| on_node::point_to_log(&name));
+                run.fork()
+                    .inspect(|fork| on_node::point_to_log(fork, &name));
                 run.log(|event| show::event(app, &event))
             }
             Self::Compare {
@@ -302,7 +303,7 @@ impl Action {
                 skip_conflicts,
             } => {
                 let mut run = runs.take(&name)?;
-                run.fork().inspect(|_| on_node::point_to_undo());
+                run.fork().inspect(|fork| on_node::point_to_undo(fork));
                 let outcome = run.undo(skip_conflicts)?;
                 show::outcome(app, &name, &outcome, show::Direction::Undo)
             }

@@ -1,11 +1,12 @@
 //! `nexus snapshots`: creates, lists, compares, restores and deletes snapshots.
 
 use clap::{Args, Subcommand};
-use nexus_client::{At, NewSnapshot, RestoreOptions, Result, SnapshotQuery, SnapshotUpdate};
+use nexus_api::{Restore as RestoreRequest, ask};
+use nexus_client::{At, NewSnapshot, Result, SnapshotQuery, SnapshotUpdate};
 
 use crate::app::App;
 use crate::commands::diff::Diff;
-use crate::commands::undo;
+use crate::commands::{restore, undo};
 use crate::format;
 use crate::location::RemotePath;
 use crate::shared_args::DurabilityArgument;
@@ -107,7 +108,7 @@ struct List {
 #[command(after_help = "\
 Files that were added since the snapshot are removed, deleted files are restored, and moved files
 get their old names back. The same applies to the directory itself. The restore is one operation,
-which `nexus undo` can revert. The snapshot is kept.
+or a job if it is large, and prints the command that reverts it. The snapshot is kept.
 
 Examples:
   nexus snapshots restore before-refactoring                   Restore the whole directory
@@ -118,6 +119,9 @@ struct Restore {
     name: String,
     /// Restore only these paths, which are absolute or relative to the snapshot's directory
     paths: Vec<String>,
+    /// Give files their earlier modification times; build tools may then miss the change
+    #[arg(long)]
+    restore_times: bool,
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -211,15 +215,17 @@ impl Restore {
     async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let snapshot = client.snapshot(&self.name).await?;
-        let options = RestoreOptions {
-            dry_run: self.dry_run,
-            paths: self.paths,
-            durability: self.durability.into(),
-        };
         // Use the revision rather than the name, which may refer to another snapshot by now.
         let at = At::revision(snapshot.revision);
-        let report = client.restore(&snapshot.path, at, options).await?;
-        undo::show(app, &report, self.dry_run)
+        let request = ask!(RestoreRequest {
+            path: snapshot.path,
+            at,
+            paths: self.paths,
+            restore_times: self.restore_times,
+            dry_run: self.dry_run,
+            durability: self.durability.into(),
+        });
+        restore::send(app, request, undo::job::REPEAT).await
     }
 }
 

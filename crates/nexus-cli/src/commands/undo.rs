@@ -1,29 +1,30 @@
-//! `nexus undo` and `nexus restore`: revert operations, or return a path to an earlier state.
+//! `nexus undo`: reverts operations.
 
+pub(super) mod job;
 mod last;
-
-use std::collections::HashSet;
+pub(super) mod show;
 
 use clap::{ArgGroup, Args};
-use nexus_api::{ListLastChanges, ReadLog, Undo as UndoRequest, ask};
-use nexus_client::{
-    Client, Kind, OnConflict, Result, Revision, UndoConflict, UndoEffect, UndoKind, UndoLines,
-    UndoReport,
-};
+use nexus_api::{GetUndoJob, ListLastChanges, ReadLog, Undo as UndoRequest, ask};
+use nexus_client::{Client, Error, Kind, OnConflict, Result, Revision};
 
 use crate::app::App;
-use crate::format::{printable, shell_word};
 use crate::location::RemotePath;
-use crate::mounts::note_left_out;
 use crate::points;
-use crate::report::{Verbosity, note, verbosity};
+use crate::report::note;
 use crate::shared_args::DurabilityArgument;
-use crate::style::{Paint, Style};
+use show::Asked;
 
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("what").required(true).args(["revision", "session", "last", "actor", "delegation"]))]
+#[command(group = ArgGroup::new("what").required(true).multiple(true).args(["revision", "session", "last", "actor", "delegation"]))]
 #[command(after_help = "\
-An undo is an ordinary operation in one commit, so it can itself be undone.
+An undo is an ordinary operation in one commit, and prints the command that reverts it. If it is too
+large for one commit, a job on the node makes it in several. The job continues if you interrupt the
+command; repeat the command to follow it again.
+
+If some of the selected work stays in effect, the undo says why, and exits with status 4 unless you
+chose `--on-conflict skip` or `force`. Backups that others made when they saved a file are named,
+and left unchanged.
 
 In a text file, an undo reverts only the affected lines, and keeps the lines that others have
 written since. There is a conflict if others have changed the same lines, or made another change
@@ -32,9 +33,9 @@ nothing is undone. `--on-conflict skip` leaves those files alone, and `--on-conf
 as much of them as it can without losing other people's work. Their work is discarded only at the
 exact paths that you name with --discard; a dry run lists those paths.
 
---last reverts the most recent operation in which your user or agent changed files. It skips undos
-and operations that are already undone, so repeating it goes further back, one operation at a time.
-To redo a change, undo the revision that the undo printed. If NEXUS_SESSION, `nexus --session` or
+--last reverts the most recent save or other operation in which your user or agent changed files. It
+skips undos and what is already undone, so repeating it goes further back, one step at a time.
+To redo a change, run the command that the undo printed. If NEXUS_SESSION, `nexus --session` or
 --as is set, --last considers only the operations of that session or for that principal; with
 --path, only the operations at or below that path. Some commands, such as `cp -r`, record several
 operations; give them a session to undo them together.
@@ -46,32 +47,44 @@ Examples:
   nexus undo --session task-17 --dry-run        Preview undoing an agent's session
   nexus undo --session task-17 --on-conflict skip
   nexus undo --actor agent:writer --since 2h
+  nexus undo --session mount:/work --actor agent:writer
   nexus undo --session task-17 --path /docs     Undo only the session's changes in /docs
   nexus undo --session task-17 --discard /a.txt Also discard later changes by others to /a.txt")]
 pub struct Undo {
     /// The revision of the operation to undo
-    #[arg(value_parser = points::revision)]
+    #[arg(value_parser = points::revision, conflicts_with_all = ["session", "actor", "delegation", "last"])]
     revision: Option<Revision>,
     /// Also undo all later operations, up to and including this revision
-    #[arg(long, value_name = "REVISION", requires = "revision", value_parser = points::revision)]
+    #[arg(long, value_name = "REVISION", requires = "revision", conflicts_with_all = ["session", "actor", "delegation"], value_parser = points::revision)]
     to: Option<Revision>,
-    /// Undo your most recent operation that changed files and is not undone yet
-    #[arg(long, conflicts_with_all = ["to", "since", "until"])]
+    /// Undo your most recent save or operation that changed files and is not undone yet
+    #[arg(long, conflicts_with_all = ["to", "since", "until", "session", "actor", "delegation"])]
     last: bool,
     /// Undo all operations of this session
     #[arg(long)]
     session: Option<String>,
-    /// Undo all operations of this principal: user:ID or agent:ID
+    /// Undo all operations of this principal (user:ID or agent:ID) and of its sub-agents; with
+    /// --session, only those in that session
     #[arg(long)]
     actor: Option<String>,
     /// Undo all operations made with a key from `nexus delegate`; give the key or its id
-    #[arg(long, value_name = "KEY", value_parser = super::keys::key_id)]
+    #[arg(long, value_name = "KEY", conflicts_with = "actor", value_parser = super::keys::key_id)]
     delegation: Option<String>,
     /// With --actor: undo only operations after this point
-    #[arg(long, value_name = "POINT", requires = "actor")]
+    #[arg(
+        long,
+        value_name = "POINT",
+        requires = "actor",
+        conflicts_with = "revision"
+    )]
     since: Option<String>,
     /// With --actor: undo only operations up to this point
-    #[arg(long, value_name = "POINT", requires = "actor")]
+    #[arg(
+        long,
+        value_name = "POINT",
+        requires = "actor",
+        conflicts_with = "revision"
+    )]
     until: Option<String>,
     /// Undo only the changes at or below this path
     #[arg(long)]
@@ -87,6 +100,9 @@ pub struct Undo {
     /// than once, and for a directory each path inside it must be named too
     #[arg(long, value_name = "PATH")]
     discard: Vec<RemotePath>,
+    /// Give files their earlier modification times; build tools may then miss the change
+    #[arg(long)]
+    restore_times: bool,
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -100,14 +116,18 @@ impl Undo {
         if let Some(key_id) = &self.delegation {
             self.actor = Some(super::delegate::actor_of(&client, key_id).await?);
         }
-        if self.last {
-            let path = self.path.as_ref().map(ToString::to_string);
-            let (record, path) = last::find(app, path).await?;
-            self.path = path.and_then(|path| path.parse().ok());
-            last::announce(app, &record)?;
-            self.revision = Some(record.revision);
-        }
         let mut request = self.request(app)?;
+        let again = match self.last {
+            true => last::select(app, &mut request).await?,
+            false => job::REPEAT.to_owned(),
+        };
+        let top = request.path_prefix.as_deref().unwrap_or("/");
+        if request.restore_times {
+            check_supported(&client, top, "--restore-times").await?;
+        }
+        if request.session.is_some() && request.actor.is_some() {
+            check_supported(&client, top, "--session with --actor").await?;
+        }
         // A node or peer from before `--only` would ignore it and undo every file. It refuses this.
         for path in &request.paths {
             client
@@ -120,13 +140,21 @@ impl Undo {
             Err(error) if error.kind() == Kind::Conflict && !self.dry_run => {
                 request.dry_run = true;
                 let told = client.call(request).await?;
-                show_conflicts(app, &told)?;
+                let told = job::follow(app, told, &again).await?;
+                show::conflicts(app, &told.report)?;
                 Err(error)
             }
             done => {
-                let report = done?;
+                let outcome = job::follow(app, done?, &again).await?;
                 note_other_parts(&client, &request).await;
-                show(app, &report, self.dry_run)
+                let asked = Asked {
+                    verb: "undone",
+                    path: request.path_prefix.as_deref().unwrap_or("/"),
+                    actor: request.actor.as_deref(),
+                    dry_run: request.dry_run,
+                    accepts_part: request.on_conflict != OnConflict::Abort,
+                };
+                show::outcome(app, outcome, &asked)
             }
         }
     }
@@ -139,17 +167,19 @@ impl Undo {
         let text = |path: &RemotePath| path.as_str().to_owned();
         let mut request = ask!(UndoRequest {
             dry_run: self.dry_run,
+            restore_times: self.restore_times,
+            allow_job: true,
             on_conflict: self.on_conflict,
             path_prefix: self.path.as_ref().map(text),
             paths: self.only.iter().map(text).collect(),
             discard: self.discard.iter().map(text).collect(),
             durability: self.durability.into(),
         });
-        match (self.revision, self.to, &self.session) {
-            (Some(from), Some(to), _) => (request.from, request.to) = (Some(from.0), Some(to.0)),
-            (Some(revision), None, _) => request.operation = Some(revision.0),
-            (None, _, Some(session)) => request.session = Some(session.clone()),
-            (None, _, None) => {
+        match (self.revision, self.to) {
+            (Some(from), Some(to)) => (request.from, request.to) = (Some(from.0), Some(to.0)),
+            (Some(revision), None) => request.operation = Some(revision.0),
+            (None, _) => {
+                request.session.clone_from(&self.session);
                 request.actor.clone_from(&self.actor);
                 (request.since, request.until) = (since.transpose()?, until.transpose()?);
             }
@@ -158,50 +188,24 @@ impl Undo {
     }
 }
 
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Files that were added since the point are removed, deleted files are restored, and moved files get
-their old names back. The restore is one operation, which `nexus undo` can revert.
-
-Examples:
-  nexus restore /work --to 2h                  Restore the state of two hours ago
-  nexus restore /work --to before-migration    Restore the state of a snapshot
-  nexus restore /work --to r4711^ --path src --path Cargo.toml
-  nexus restore /notes.txt --to 4711 --dry-run")]
-pub struct Restore {
-    /// The directory or file to restore
-    path: RemotePath,
-    /// The point to restore to: a revision, a time, a duration ago, an operation or a snapshot
-    #[arg(long, value_name = "POINT")]
-    to: String,
-    /// Restore only this path inside the directory; may be given more than once
-    #[arg(long = "path", value_name = "PATH")]
-    paths: Vec<String>,
-    /// Show what would change, without changing anything
-    #[arg(long)]
-    dry_run: bool,
-    #[command(flatten)]
-    durability: DurabilityArgument,
-}
-
-impl Restore {
-    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
-        let client = app.client().await?;
-        let at = points::at(&self.to, app.now)?;
-        let options = nexus_client::RestoreOptions {
-            dry_run: self.dry_run,
-            paths: self.paths,
-            durability: self.durability.into(),
-        };
-        let report = client.restore(self.path.as_str(), at, options).await?;
-        note_left_out(&client, self.path.as_str(), "restore each by its own path").await;
-        show(app, &report, self.dry_run)
+/// Fails if `path` leads to a node or peer from before an option that came with undo jobs.
+pub(super) async fn check_supported(client: &Client, path: &str, option: &str) -> Result<()> {
+    match client
+        .call(ask!(GetUndoJob {
+            path: path.to_owned()
+        }))
+        .await
+    {
+        Err(error) if error.kind() == Kind::Unsupported => Err(Error::unsupported(format!(
+            "the node that has these files is too old for {option}; upgrade it"
+        ))),
+        _ => Ok(()),
     }
 }
 
 /// Says so if the undone operation is one zone's part of a change across zones.
 async fn note_other_parts(client: &Client, undo: &UndoRequest) {
-    let Some(revision) = undo.operation else {
+    let Some(revision) = undo.operation.or(undo.save) else {
         return;
     };
     let log = ask!(ReadLog {
@@ -224,120 +228,4 @@ async fn note_other_parts(client: &Client, undo: &UndoRequest) {
              zones or in neither until you undo every part; `nexus undo --last` takes one part at a time",
         );
     }
-}
-
-pub(super) fn show(app: &mut App, report: &UndoReport, dry_run: bool) -> Result<()> {
-    app.out.show_value(report, |style| match verbosity() {
-        Verbosity::Quiet if !dry_run => conflict_lines(report, style).join("\n"),
-        _ => text(report, dry_run, style),
-    })
-}
-
-/// Prints the conflicts that prevented an undo.
-fn show_conflicts(app: &mut App, report: &UndoReport) -> Result<()> {
-    let lines = |style| conflict_lines(report, style).join("\n");
-    app.out.show_value(report, lines)
-}
-
-fn text(report: &UndoReport, dry_run: bool, style: Style) -> String {
-    let merged: HashSet<&str> = report.merged.iter().map(|text| &text.path[..]).collect();
-    let effects = report.effects.iter();
-    let effects =
-        effects.map(|effect| effect_line(effect, merged.contains(&effect.path[..]), style));
-    let mut lines: Vec<String> = effects.collect();
-    lines.extend(conflict_lines(report, style));
-    let changed = report
-        .mounts
-        .iter()
-        .filter_map(|it| Some((it, it.revisions.last()?)));
-    let in_mounts: Vec<String> = changed
-        .map(|(mount, revision)| {
-            let path = shell_word(&mount.path);
-            format!(
-                "revision {revision} of {path}; `nexus undo {revision} --path {path}` reverts it"
-            )
-        })
-        .collect();
-    if report.revisions.is_empty() && !in_mounts.is_empty() {
-        return [lines, in_mounts].concat().join("\n");
-    }
-    lines.extend(in_mounts);
-    lines.push(match report.revisions.last() {
-        Some(revision) => format!("revision {revision}; `nexus undo {revision}` reverts it"),
-        None if dry_run => "nothing was changed; this is what would happen".to_owned(),
-        None => "nothing had to be changed".to_owned(),
-    });
-    lines.join("\n")
-}
-
-/// Formats the conflicts, and the `--discard` options that would override them.
-fn conflict_lines(report: &UndoReport, style: Style) -> Vec<String> {
-    let conflicts = report.conflicts.iter();
-    let mut lines: Vec<String> = conflicts.map(|it| conflict_line(it, style)).collect();
-    for text in &report.merged {
-        let odds = text
-            .odds
-            .iter()
-            .map(|odds| line_conflict(&text.path, *odds));
-        lines.extend(odds.map(|line| style.paint(Paint::Strong, &line)));
-    }
-    if !report.kept.is_empty() {
-        let named = report.kept.iter();
-        let named = named.map(|path| format!(" --discard {}", shell_word(path)));
-        let named: String = named.collect();
-        lines.push(format!(
-            "other people's work at these paths is kept unless you add{named}"
-        ));
-    }
-    lines
-}
-
-fn line_conflict(path: &str, lines: UndoLines) -> String {
-    let (path, first) = (printable(path), lines.first);
-    match lines.count {
-        0 => format!("! {path}: others have deleted the changed lines before line {first}"),
-        1 => format!("! {path}: others have changed line {first} too"),
-        count => {
-            let last = first + count - 1;
-            format!("! {path}: others have changed lines {first} to {last} too")
-        }
-    }
-}
-
-fn effect_line(effect: &UndoEffect, is_merged: bool, style: Style) -> String {
-    let path = printable(&effect.path);
-    match effect.kind {
-        UndoKind::Remove => style.paint(Paint::Removed, &format!("- {path}")),
-        UndoKind::BringBack => style.paint(Paint::Added, &format!("+ {path}")),
-        UndoKind::RenameBack => {
-            let from = printable(effect.from.as_deref().unwrap_or_default());
-            format!("> {from} -> {path}")
-        }
-        UndoKind::RestoreContent if is_merged => {
-            format!("~ {path}: content, except for lines that others wrote")
-        }
-        UndoKind::RestoreContent => format!("~ {path}: content"),
-        UndoKind::Attributes => format!("~ {path}: attributes"),
-        UndoKind::Metadata => format!("~ {path}: metadata"),
-        UndoKind::Unknown => format!("? {path}"),
-    }
-}
-
-fn conflict_line(conflict: &UndoConflict, style: Style) -> String {
-    let path = printable(&conflict.path);
-    if conflict.collected {
-        let line = format!("! {path}: its earlier state has been deleted from the history");
-        return style.paint(Paint::Strong, &line);
-    }
-    let by = match (&conflict.revision, &conflict.actor) {
-        (Some(revision), Some(actor)) => format!("revision {revision} by {}", printable(actor)),
-        (Some(revision), None) => format!("revision {revision}"),
-        _ => "later work".to_owned(),
-    };
-    let force = match conflict.can_force {
-        true => "",
-        false => "; cannot be forced",
-    };
-    let line = format!("! {path}: {by} depends on it{force}");
-    style.paint(Paint::Strong, &line)
 }

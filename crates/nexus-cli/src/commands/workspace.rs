@@ -262,6 +262,12 @@ fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2]) -> Strin
         let path = style.paint(Paint::Strong, &format::printable(&conflict.path));
         lines.push(format!("conflict    {path}: {} ({remark})", conflict.kind));
     }
+    for backup in &report.backups {
+        let path = format::printable(backup);
+        lines.push(format!(
+            "backup      {path}: left unchanged; the newly saved file has the change"
+        ));
+    }
     let into = format::printable(&report.into);
     let stuck = report.conflicts.iter().any(|conflict| !conflict.resolved);
     let needs_target = report

@@ -32,6 +32,15 @@ impl Progress {
         Self::new(wanted, ProgressBar::new(bytes), template)
     }
 
+    /// Creates a progress bar for work that is counted elsewhere; see [`Self::set`].
+    pub(crate) fn counter(wanted: bool) -> Self {
+        Self::new(
+            wanted,
+            ProgressBar::new(1),
+            "{bar:30} {percent:>3}% {msg} {elapsed}",
+        )
+    }
+
     fn new(wanted: bool, bar: ProgressBar, template: &str) -> Self {
         let bar = if wanted && is_watched() {
             bar
@@ -70,6 +79,12 @@ impl Progress {
     pub(crate) fn skip_to(&self, bytes: u64) {
         self.bar.set_position(bytes);
         self.bar.reset_eta();
+    }
+
+    /// Sets how much of the work is done. A total of 0 means that it is not known yet.
+    pub(crate) fn set(&self, done: u64, total: u64) {
+        self.bar.set_length(total.max(1));
+        self.bar.set_position(done);
     }
 
     /// Counts one more file.

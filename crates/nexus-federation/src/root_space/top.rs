@@ -174,6 +174,12 @@ impl RootSpace {
         } else if let Some(recall) = request.get::<Recall>() {
             check_top(recall.directory.as_deref().unwrap_or("/"))
                 .map(|()| AnyAnswer::new(Recollection::default()))
+        } else if let Some(list) = request.get::<ListDeleted>() {
+            let nothing = DeletionPage {
+                deletions: Vec::new(),
+                next: None,
+            };
+            check_top(&list.path).map(|()| AnyAnswer::new(nothing))
         } else if request.get::<Watch>().is_some() {
             Ok(AnyAnswer::new(
                 Box::new(Silent(FeedPosition::default())) as Box<dyn Feed>

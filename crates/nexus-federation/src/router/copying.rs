@@ -147,6 +147,7 @@ impl Router {
             .await
             .ok()?;
         (sharing.restricted_at? == sharing.path).then(|| {
+            let to = nexus_api::quoting::shell_word(to);
             format!("{from} is restricted, but its copy is not; run `nexus restrict {to}` if it should be")
         })
     }

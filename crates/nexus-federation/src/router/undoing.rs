@@ -1,10 +1,12 @@
 //! Undo and sync, which concern every zone that a caller has changed through mounts.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use nexus_api::path::{below, is_within};
 use nexus_api::{
-    At, CurrentRevision, MountUndo, OnConflict, StatPath, Sync, Undo, UndoReport, ask,
+    At, CurrentRevision, MOUNT_SESSION, MountUndo, NEEDS_JOB, OnConflict, ReadLog, StatPath, Sync,
+    Undo, UndoReport, ask,
 };
 use nexus_dispatch::Caller;
 use nexus_kernel::{Error, Kind, Result};
@@ -13,7 +15,11 @@ use nexus_macros::compile_once;
 use super::Router;
 use super::merging::is_closed;
 use crate::mapping::rebase;
+use crate::records::MountRecord;
 use crate::space::{Point, at_beyond};
+use crate::sub_agents::add_sub_agents;
+
+mod left_out;
 
 /// The part of an undo that one zone performs.
 struct Step {
@@ -36,9 +42,7 @@ impl Step {
         undo.discard
             .retain_mut(|path| rebase(path, &point.path, "/"));
         whole.discard.retain(|path| !is_within(path, &point.path));
-        for bound in [&mut undo.since, &mut undo.until] {
-            *bound = bound.as_ref().and_then(at_beyond);
-        }
+        cross_bounds(&mut undo);
         let point = Some(point);
         (covers_zone || !undo.paths.is_empty()).then_some(Self { point, undo })
     }
@@ -46,6 +50,73 @@ impl Step {
     fn path(&self) -> &str {
         self.point.as_ref().map_or("/", |point| &point.path)
     }
+
+    fn mount(&self) -> Option<&MountRecord> {
+        self.point.as_ref().map(|point| &*point.mount)
+    }
+
+    fn shares_zone_with(&self, other: &MountRecord) -> bool {
+        self.mount().is_some_and(|own| own.target == other.target)
+    }
+
+    /// Returns whether this step reaches all the files of another mount.
+    fn covers(&self, other: &MountRecord) -> bool {
+        self.undo.paths.is_empty()
+            && self.shares_zone_with(other)
+            && self
+                .mount()
+                .is_some_and(|own| is_within(&other.directory, &own.directory))
+    }
+}
+
+/// A step with the report of its dry run, and later with its result.
+struct Part {
+    step: Step,
+    report: UndoReport,
+    /// Whether the step is too large for a dry run. Its job looks for conflicts itself.
+    needs_job: bool,
+}
+
+/// Rewrites `since` and `until` for another zone.
+fn cross_bounds(undo: &mut Undo) {
+    for bound in [&mut undo.since, &mut undo.until] {
+        *bound = bound.as_ref().and_then(at_beyond);
+    }
+}
+
+/// Returns whether `since` or `until` is a revision or a snapshot, which belongs to one zone.
+fn has_local_bound(undo: &Undo) -> bool {
+    undo.since
+        .iter()
+        .chain(&undo.until)
+        .any(|at| at_beyond(at).is_none())
+}
+
+/// Returns whether the undo names only a session that unrelated mounts may share.
+fn is_ambiguous(undo: &Undo) -> bool {
+    undo.actor.is_none()
+        && undo
+            .session
+            .as_ref()
+            .is_some_and(|it| it.starts_with(MOUNT_SESSION))
+}
+
+fn actors_of(parts: &[Part]) -> Vec<String> {
+    let actors: BTreeSet<&String> = parts.iter().flat_map(|it| &it.report.actors).collect();
+    actors.into_iter().cloned().collect()
+}
+
+/// Divides an undo between the caller's own zone and the mounted zones.
+fn steps_of(mut undo: Undo, points: Vec<Point>) -> Vec<Step> {
+    let chosen = undo.paths.clone();
+    let mut steps: Vec<Step> = points
+        .into_iter()
+        .filter_map(|point| Step::below(point, &mut undo, &chosen))
+        .collect();
+    if chosen.is_empty() || !undo.paths.is_empty() {
+        steps.insert(0, Step { point: None, undo });
+    }
+    steps
 }
 
 /// Returns whether an undo failed only because it has nothing to do in that zone.
@@ -59,53 +130,117 @@ fn has_nothing_to_undo(error: &Error) -> bool {
 
 #[compile_once]
 impl Router {
-    /// Undoes a session or an actor's work zone by zone, after a dry run in all of them.
+    /// Undoes a session or an actor's work zone by zone, and names the work that it cannot reach.
     pub(super) async fn undo(&self, caller: &Caller, mut undo: Undo) -> Result<UndoReport> {
-        let top = undo.path_prefix.clone().unwrap_or_else(|| "/".to_owned());
-        let points = match undo.session.is_some() || undo.actor.is_some() {
-            true => self.below(&caller.context, &top, &At::latest()).await?.1,
-            false => Vec::new(),
-        };
-        // Revisions and snapshots belong to one zone, so they limit an undo to that zone.
-        let mut bounds = undo.since.iter().chain(&undo.until);
-        if points.is_empty() || bounds.any(|at| at_beyond(at).is_none()) {
+        if undo.session.is_none() && undo.actor.is_none() {
             return self.in_one_zone(caller, undo).await;
         }
-        let is_dry_run = undo.dry_run;
-        let chosen = undo.paths.clone();
-        nexus_fs::check_undo_paths(&chosen)?;
-        let mut steps: Vec<Step> = points
-            .into_iter()
-            .filter_map(|point| Step::below(point, &mut undo, &chosen))
-            .collect();
-        if chosen.is_empty() || !undo.paths.is_empty() {
-            steps.insert(0, Step { point: None, undo });
+        add_sub_agents(&*self.space.site().state.keys, &mut undo);
+        nexus_fs::check_undo_paths(&undo.paths)?;
+        let (who, top) = (&caller.context, undo.path_prefix.as_deref().unwrap_or("/"));
+        let points = self.below(who, top, &At::latest()).await?.1;
+        let steps = steps_of(undo.clone(), points);
+        // The chosen paths lead to a mounted zone, so the revision or snapshot is one of that zone.
+        if has_local_bound(&undo) && steps.iter().all(|step| step.point.is_some()) {
+            return self.in_one_zone(caller, undo).await;
+        }
+        let (steps, skipped) = self.set_aside(who, &undo, steps).await;
+        let (parts, nothing) = match self.run_all(caller, &undo, steps).await {
+            Err(error) if has_nothing_to_undo(&error) && error.fact("undone").is_none() => {
+                (Vec::new(), Some(error))
+            }
+            parts => (parts?, None),
+        };
+        let mut left = self.before_splits(caller, &undo).await;
+        left.extend(self.left_out(who, undo, skipped, &parts).await);
+        if let (true, Some(error)) = (left.is_empty(), nothing) {
+            return Err(error);
+        }
+        let mut report = combined(parts);
+        report.remaining.extend(left);
+        Ok(report)
+    }
+
+    /// Runs the steps, after a dry run of all of them if a mounted zone takes part.
+    async fn run_all(
+        &self,
+        caller: &Caller,
+        whole: &Undo,
+        mut steps: Vec<Step>,
+    ) -> Result<Vec<Part>> {
+        if steps.len() == 1 && steps[0].point.is_none() {
+            let step = steps.remove(0);
+            let report = self.run(caller, &step, step.undo.clone()).await?;
+            return Ok(vec![Part {
+                needs_job: report.job.is_some(),
+                step,
+                report,
+            }]);
         }
         let (mut planned, mut nothing) = (Vec::new(), None);
         for step in steps {
-            match self.plan(caller, &step).await {
-                Ok(report) => planned.push((step, report)),
-                Err(error) if has_nothing_to_undo(&error) => _ = nothing.get_or_insert(error),
-                Err(error) if step.point.is_some() && self.is_shut_out(caller, &step).await => {
-                    nothing.get_or_insert(error);
+            let plan = self.plan(caller, &step).await;
+            let (report, needs_job) = match plan {
+                Ok(report) => (report, false),
+                Err(error) if whole.allow_job && error.fact(NEEDS_JOB).is_some() => {
+                    (self.outline(caller, &step).await?, true)
                 }
                 Err(error) => {
-                    return Err(error.with("zone_at", step.path()).with("undone", "nothing"));
+                    let is_left = has_nothing_to_undo(&error)
+                        || step.point.is_some() && self.is_shut_out(caller, &step).await;
+                    if !is_left {
+                        return Err(error.with("zone_at", step.path()).with("undone", "nothing"));
+                    }
+                    nothing.get_or_insert(error);
+                    continue;
                 }
-            }
+            };
+            add_part(
+                &mut planned,
+                Part {
+                    step,
+                    report,
+                    needs_job,
+                },
+            );
         }
         if let (true, Some(error)) = (planned.is_empty(), nothing) {
             return Err(error);
         }
-        match is_dry_run {
-            true => Ok(combined(planned)),
-            false => self.apply(caller, planned).await.map(combined),
+        let actors = actors_of(&planned);
+        if is_ambiguous(whole) && actors.len() > 1 {
+            let message = "the mounts of several principals have used this session name; choose one \
+                 with `actor` (--actor)";
+            return Err(Error::invalid(message).with("actors", actors.join(", ")));
         }
+        self.apply(caller, planned).await
+    }
+
+    /// Stands in for the dry run of a step that needs a job. It only says whose session that is.
+    async fn outline(&self, caller: &Caller, step: &Step) -> Result<UndoReport> {
+        let mut report = UndoReport::default();
+        if is_ambiguous(&step.undo) {
+            let log = ask!(ReadLog {
+                path_prefix: step.undo.path_prefix.clone(),
+                session: step.undo.session.clone(),
+                newest_first: true,
+                limit: Some(1),
+                in_parts: true,
+            });
+            let page = match &step.point {
+                Some(point) => point.call(&caller.context, log).await?,
+                None => self.in_one_zone(caller, log).await?,
+            };
+            report
+                .actors
+                .extend(page.records.into_iter().map(|it| it.actor));
+        }
+        Ok(report)
     }
 
     async fn plan(&self, caller: &Caller, step: &Step) -> Result<UndoReport> {
         let mut undo = step.undo.clone();
-        undo.dry_run = true;
+        (undo.dry_run, undo.allow_job) = (true, false);
         let report = self.run(caller, step, undo).await?;
         let aborts = !step.undo.dry_run && step.undo.on_conflict == OnConflict::Abort;
         match report.conflicts.first().filter(|_| aborts) {
@@ -129,20 +264,22 @@ impl Router {
             .is_err_and(|error| is_closed(&error))
     }
 
-    async fn apply(
-        &self,
-        caller: &Caller,
-        planned: Vec<(Step, UndoReport)>,
-    ) -> Result<Vec<(Step, UndoReport)>> {
-        let mut done: Vec<(Step, UndoReport)> = Vec::new();
-        for (step, _) in planned {
-            match self.run(caller, &step, step.undo.clone()).await {
-                Ok(report) => done.push((step, report)),
+    async fn apply(&self, caller: &Caller, planned: Vec<Part>) -> Result<Vec<Part>> {
+        let mut done: Vec<Part> = Vec::new();
+        for part in planned {
+            if part.step.undo.dry_run && !part.needs_job {
+                done.push(part);
+                continue;
+            }
+            let step = &part.step;
+            let outcome = self.run(caller, step, step.undo.clone()).await;
+            match outcome {
+                Ok(report) => done.push(Part { report, ..part }),
                 // Two mounts can lead to the same files.
                 Err(error) if has_nothing_to_undo(&error) && !done.is_empty() => {}
-                Err(error) if done.is_empty() => return Err(error),
+                Err(error) if done.is_empty() || step.undo.dry_run => return Err(error),
                 Err(error) => {
-                    let undone: Vec<&str> = done.iter().map(|(step, _)| step.path()).collect();
+                    let undone: Vec<&str> = done.iter().map(|it| it.step.path()).collect();
                     let message = format!(
                         "the undo succeeded in some zones and then failed; repeat it to undo the rest: {}",
                         error.message()
@@ -187,37 +324,53 @@ impl Router {
     }
 }
 
-fn combined(parts: Vec<(Step, UndoReport)>) -> UndoReport {
-    let mut whole = UndoReport {
-        revisions: Vec::new(),
-        operations: Vec::new(),
-        effects: Vec::new(),
-        conflicts: Vec::new(),
-        merged: Vec::new(),
-        kept: Vec::new(),
-        mounts: Vec::new(),
-        replication: None,
+/// Adds a part to a plan, so that nothing else works on the files of a job through a second mount.
+fn add_part(planned: &mut Vec<Part>, new: Part) {
+    let includes = |job: &Part, other: &Part| {
+        job.needs_job
+            && other.step.undo.discard.is_empty()
+            && other.step.mount().is_some_and(|it| job.step.covers(it))
     };
-    for (step, part) in parts {
-        match step.point {
-            None => (whole.revisions, whole.operations) = (part.revisions, part.operations),
-            Some(_) if part.operations.is_empty() => {}
-            Some(point) => whole.mounts.push(MountUndo {
-                path: point.path,
-                revisions: part.revisions,
-                operations: part.operations,
-            }),
-        }
-        whole.effects.extend(part.effects);
-        whole.conflicts.extend(part.conflicts);
-        whole.merged.extend(part.merged);
-        whole.kept.extend(part.kept);
-        whole.mounts.extend(part.mounts);
-        whole.replication = whole.replication.or(part.replication);
+    if !planned.iter().any(|part| includes(part, &new)) {
+        planned.retain(|part| !includes(&new, part));
+        planned.push(new);
     }
-    whole
-        .effects
-        .sort_by(|one, other| one.path.cmp(&other.path));
-    whole.merged.sort();
+}
+
+fn combined(parts: Vec<Part>) -> UndoReport {
+    let mut whole = UndoReport {
+        zone_path: "/".to_owned(),
+        ..UndoReport::default()
+    };
+    let mut parts = parts.into_iter();
+    while let Some(Part {
+        step, mut report, ..
+    }) = parts.next()
+    {
+        // The caller's own zone comes first.
+        let Some(point) = step.point else {
+            whole = report;
+            continue;
+        };
+        // Only the last step in a zone knows what is left outside the mounted directories.
+        if parts
+            .as_slice()
+            .iter()
+            .any(|it| it.step.shares_zone_with(&point.mount))
+        {
+            report.remaining.retain(|it| {
+                it.path.is_some() || !matches!(it.cause.as_str(), "hidden" | "outside_path")
+            });
+        }
+        if !report.operations.is_empty() || !report.revisions.is_empty() || report.job.is_some() {
+            whole.mounts.push(MountUndo {
+                path: point.path,
+                revisions: std::mem::take(&mut report.revisions),
+                operations: std::mem::take(&mut report.operations),
+                job: report.job.take(),
+            });
+        }
+        whole.include(report);
+    }
     whole
 }

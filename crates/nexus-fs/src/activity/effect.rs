@@ -3,7 +3,7 @@
 //! The log usually shows whether a path existed before a change. History is read only where it does
 //! not: for the target of a move or copy, and for a file that an undo or restore wrote.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 
 use nexus_api::{ChangedFile, ChangedFileKind};
@@ -12,10 +12,11 @@ use nexus_kernel::{Kind, Result, Revision};
 use super::{moved_from, previous};
 use crate::etag::Etag;
 use crate::hidden_versions::is_note;
+use crate::identity::{Identity, Name, Verdict};
 use crate::log::{Change, ChangeKind, Record};
 use crate::path;
 use crate::session::Session;
-use crate::types::{At, FileKind};
+use crate::types::{At, FileKind, Ino};
 use crate::view::View;
 
 /// The total length of the paths that directory moves may rewrite, after which the replay stops.
@@ -84,6 +85,8 @@ pub(super) struct Effect {
     gone: BTreeMap<String, Entry>,
     /// The paths that the current commit has freed.
     freed: HashSet<String>,
+    /// The name at each path that a file has left, and the first revision at which one did.
+    left: HashMap<String, (Name, Revision)>,
     moved_bytes: usize,
     /// Whether a bound was reached, or retention has removed a state that the replay needed.
     pub is_incomplete: bool,
@@ -105,7 +108,7 @@ impl Effect {
         let mut effect = Self::default();
         // The newest revisions so far that are, and that are not, part of the session.
         let (mut own, mut foreign) = (Revision::ZERO, Revision::ZERO);
-        for record in records.iter().rev() {
+        'replay: for record in records.iter().rev() {
             session.caller.check_may_continue()?;
             let before = previous(record.revision);
             if before != own {
@@ -117,7 +120,7 @@ impl Effect {
             for change in record.changes.iter().filter(|it| !is_note(it)) {
                 if effect.moved_bytes > MOVED_BYTES_MAX {
                     effect.is_incomplete = true;
-                    return Ok(effect);
+                    break 'replay;
                 }
                 if finds_interleaved {
                     let checked = effect.find_interleaved(&view, change, foreign).await;
@@ -128,6 +131,7 @@ impl Effect {
                 effect.apply(change, own, existed);
             }
         }
+        effect.join_saves(&mut Identity::new(session)).await?;
         Ok(effect)
     }
 
@@ -196,9 +200,12 @@ impl Effect {
                 self.remove(child, revision);
             }
             self.freed.insert(path.to_owned());
+            self.leave(path, Some(change.parent), revision);
             return;
         }
         if let Some(old) = moved_from(change) {
+            self.leave(old, change.old_parent, revision);
+            self.leave(path, entry.origin.as_ref().map(|_| change.parent), revision);
             let interleaved = entry.interleaved;
             self.remove(entry, revision);
             entry = self.take_moved(old, change, revision);
@@ -249,30 +256,71 @@ impl Effect {
         }
     }
 
-    /// Treats a file that took the place of a removed file as a new version of that file.
-    fn join_replaced(&mut self) {
-        let mut paths: Vec<String> = self.gone.keys().cloned().collect();
-        while let Some(path) = paths.pop() {
-            if let Some(entry) = self.live.get_mut(&path)
-                && !entry.is_dir()
-                && self.gone.get(&path).is_some_and(|old| !old.is_dir())
-                && let Some(old) = self.gone.remove(&path)
-            {
-                let (source, revision) = (entry.clone(), entry.after);
-                (entry.before, entry.is_modified) = (old.before, true);
-                entry.interleaved |= old.interleaved;
-                entry.origin = Some(path);
-                if source.origin != entry.origin {
-                    // The file came from another path, which now counts as removed.
-                    paths.extend(source.origin.clone());
-                    self.remove(source, revision);
-                }
-            }
+    fn leave(&mut self, path: &str, parent: Option<Ino>, revision: Revision) {
+        if let (Some(parent), Some((_, name))) = (parent, path::split(path)) {
+            let left = ((parent.0, name.to_owned()), revision);
+            self.left.entry(path.to_owned()).or_insert(left);
         }
     }
 
-    pub(super) fn into_files(mut self) -> Vec<ChangedFile> {
-        self.join_replaced();
+    /// Makes one entry of each original file and the inode that continues it. What is left of the
+    /// original under another name is a backup, which the session added.
+    async fn join_saves(&mut self, identity: &mut Identity<'_>) -> Result<()> {
+        let files = || self.live.iter().filter(|(_, entry)| !entry.is_dir());
+        let by_inode: HashMap<u64, String> =
+            files().map(|(path, it)| (it.ino, path.clone())).collect();
+        let moved = files().filter_map(|(path, it)| Some((it.origin.clone()?, path.clone())));
+        let moved: BTreeMap<String, String> = moved.filter(|(from, to)| from != to).collect();
+        let originals = Vec::from_iter(moved.keys().chain(self.gone.keys()).cloned());
+        let Some(until) = files().map(|(_, entry)| entry.after).max() else {
+            return Ok(());
+        };
+        for origin in originals {
+            let Some((name, freed)) = self.left.get(&origin) else {
+                continue;
+            };
+            let chain = identity
+                .successors_at(name, [previous(*freed), until])
+                .await?;
+            let saves = chain.iter().take_while(|it| it.verdict == Verdict::Same);
+            let Some(path) = saves.last().and_then(|last| by_inode.get(&last.new)) else {
+                continue;
+            };
+            if let Some(backup) = moved.get(&origin).filter(|backup| *backup != path)
+                && let Some(backup) = self.live.get_mut(backup)
+            {
+                self.gone.insert(origin.clone(), backup.clone());
+                backup.origin = None;
+            }
+            self.join(origin, path);
+        }
+        // Two files that had one path in turn can only be compared with each other.
+        let mut paths: Vec<String> = self.gone.keys().cloned().collect();
+        while let Some(path) = paths.pop() {
+            paths.extend(self.join(path.clone(), &path));
+        }
+        Ok(())
+    }
+
+    /// Lists the file at `path` as the new state of the removed file `origin`. If that file came from
+    /// another path, returns that path, which now counts as removed.
+    fn join(&mut self, origin: String, path: &str) -> Option<String> {
+        let entry = self.live.get_mut(path).filter(|it| !it.is_dir())?;
+        self.gone.get(&origin).filter(|old| !old.is_dir())?;
+        let old = self.gone.remove(&origin)?;
+        let (source, revision) = (entry.clone(), entry.after);
+        (entry.before, entry.is_modified) = (old.before, true);
+        entry.interleaved |= old.interleaved;
+        entry.origin = Some(origin);
+        let came_from = source
+            .origin
+            .clone()
+            .filter(|_| source.origin != entry.origin)?;
+        self.remove(source, revision);
+        Some(came_from)
+    }
+
+    pub(super) fn into_files(self) -> Vec<ChangedFile> {
         let mut files = Vec::new();
         for (path, entry) in &self.gone {
             files.push(entry.listed(path, ChangedFileKind::Removed));

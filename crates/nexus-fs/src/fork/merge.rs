@@ -3,7 +3,7 @@
 //! A merge lists the changes in the fork since it was created or last merged. For each change it
 //! compares three states of the file: the base, the fork's ("theirs") and the target's ("ours"). A
 //! change made on only one side is accepted. If both sides changed a text file, its lines are
-//! merged. Files are matched by inode, so a file that has since moved in the target is still found.
+//! merged. A file that has since been moved or [saved](crate::identity) on either side is still found.
 //! The whole merge is one atomic commit.
 
 use nexus_api::MergeResolution;
@@ -22,6 +22,7 @@ mod attributes;
 mod change;
 mod contents;
 mod counterparts;
+mod databases;
 mod history;
 mod in_place;
 mod names;
@@ -59,6 +60,9 @@ pub struct MergeReport {
     pub changes: Vec<MergeChange>,
     /// The conflicts between the fork and the target.
     pub conflicts: Vec<MergeConflict>,
+    /// Backups that are left as they are, because the changes were merged into the file that was saved
+    /// in their place.
+    pub backups: Vec<String>,
 }
 
 /// One change that a merge makes in the target.
@@ -215,6 +219,7 @@ impl Session {
                     applied: decided && !options.dry_run,
                     changes: std::mem::take(&mut plan.changes),
                     conflicts: std::mem::take(&mut plan.conflicts),
+                    backups: std::mem::take(&mut plan.backups).into_iter().collect(),
                 };
                 report.changes.sort_by(|a, b| a.path.cmp(&b.path));
                 if !report.applied {
@@ -263,14 +268,14 @@ async fn may_be_outdated(tx: &Tx<'_>, since: Revision, error: &Error) -> Result<
 }
 
 async fn sides_and_plan<'t>(
-    session: &Session,
+    session: &'t Session,
     tx: &mut Tx<'t>,
     fork: &str,
     options: &MergeOptions,
     resolutions: &resolutions::Resolutions<'_>,
     texts: &mut contents::Texts,
 ) -> Result<(sides::Sides<'t>, plan::Plan)> {
-    let sides = sides::Sides::find(tx, fork, options.into.as_deref()).await?;
+    let sides = sides::Sides::find(session, tx, fork, options.into.as_deref()).await?;
     let plan = plan::Plan::make(session, tx, &sides, options, resolutions, texts).await;
     let plan = plan.map_err(|error| sides.history.explain(error))?;
     resolutions::check_current(tx, resolutions, &plan.conflicts).await?;

@@ -2,13 +2,15 @@
 //! predecessors.
 //!
 //! A file that replaced another by a rename continues that file's versions ([`Replaced`]). A file
-//! in a fork continues the versions of the original.
+//! in a fork continues the versions of the original. The walk ends at a version that lay where the
+//! caller may not read.
 
 use nexus_kernel::{Entry, Freshness, Result, Revision, Scan, Timestamp};
 
 use crate::cache::CachedInode;
 use crate::etag::Etag;
 use crate::fork::is_forked;
+use crate::identity::{Identity, before};
 use crate::keys;
 use crate::records::{self, Ended, InodeRecord, Replaced, unreadable};
 use crate::session::Session;
@@ -46,6 +48,9 @@ pub(crate) struct States<'a> {
     page: Vec<State>,
     /// Whether the walk has passed states that retention collected.
     passed_collected: bool,
+    identity: Identity<'a>,
+    /// The last version that the caller was found to be allowed to read.
+    permitted: u64,
 }
 
 impl<'a> States<'a> {
@@ -63,6 +68,8 @@ impl<'a> States<'a> {
             before: newest.revision.next(),
             page: Vec::new(),
             passed_collected: false,
+            identity: Identity::new(session),
+            permitted: newest.record.version,
         }
     }
 
@@ -163,21 +170,42 @@ impl<'a> States<'a> {
     /// Consumes all states of the next version and returns the oldest, which is the state whose
     /// commit created the version.
     pub(crate) async fn first_of_version(&mut self) -> Result<Option<State>> {
-        let Some(mut first) = self.pending.take() else {
+        let Some((_, mut first)) = self.next_state().await? else {
             return Ok(None);
         };
-        loop {
-            match self.older().await? {
-                Some(mut state) if state.record.version == first.record.version => {
-                    state.record.take_content_of(&first.record);
-                    first = state;
-                }
-                other => {
-                    self.pending = other;
-                    return Ok(Some(first));
-                }
-            }
+        while self
+            .peek()
+            .is_some_and(|(_, older)| older.version == first.record.version)
+            && let Some((_, mut state)) = self.next_state().await?
+        {
+            state.record.take_content_of(&first.record);
+            first = state;
         }
+        Ok(Some(first))
+    }
+
+    /// Consumes the next state, and returns it with its inode.
+    pub(super) async fn next_state(&mut self) -> Result<Option<(u64, State)>> {
+        let Some(state) = self.pending.take() else {
+            return Ok(None);
+        };
+        let (ino, last) = (self.ino, state.end.map_or(state.since, before));
+        if state.record.version != self.permitted
+            && !self.identity.may_read(ino, &state.record, last).await?
+            && !self
+                .identity
+                .may_read(ino, &state.record, state.since)
+                .await?
+        {
+            return Ok(None);
+        }
+        self.permitted = state.record.version;
+        self.pending = self.older().await?;
+        Ok(Some((ino, state)))
+    }
+
+    pub(super) fn peek(&self) -> Option<(u64, &InodeRecord)> {
+        Some((self.ino, &self.pending.as_ref()?.record))
     }
 
     async fn older(&mut self) -> Result<Option<State>> {
@@ -339,7 +367,7 @@ impl EndedRow {
     }
 }
 
-fn version(state: &State, current: u64) -> Result<Version> {
+pub(super) fn version(state: &State, current: u64) -> Result<Version> {
     let record = &state.record;
     let etag: Option<Etag> = record.content_etag()?;
     let author = if record.author.is_empty() {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use nexus_api::time::nanos;
-use nexus_api::{ClearQueue, EraseReport, TaskQueue, TaskState};
+use nexus_api::{ClearQueue, EraseReport, ListTasks, TaskQueue, TaskState, ask};
 use nexus_kernel::{Durability, Guard, KeyRange, Op, Result, Scan, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -34,15 +34,40 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` except for the directory's creator and administrators.
+    /// `PermissionDenied` except for the directory's creator and administrators, and for an agent if
+    /// somebody else has submitted one of the tasks.
     pub async fn clear_queue(&self, request: ClearQueue) -> Result<TaskQueue> {
         let access = self.open_queue(&request.queue, Role::Manager).await?;
+        if self.zone.agent(&self.caller.actor()).is_some() {
+            self.check_submitted_all(&request).await?;
+        }
         for state in TaskState::ALL {
             if request.state.is_none_or(|only| only == state) {
                 self.delete_tasks(&access.queue, state, i64::MAX, 0).await?;
             }
         }
         self.describe_queue(&access).await
+    }
+
+    async fn check_submitted_all(&self, request: &ClearQueue) -> Result<()> {
+        let mut list = ask!(ListTasks {
+            queue: request.queue.clone(),
+            state: request.state
+        });
+        loop {
+            let page = self.list_tasks(list.clone()).await?;
+            if page
+                .tasks
+                .iter()
+                .any(|task| self.is_agent_other_than(&task.submitter))
+            {
+                return self.refuse_agent("delete the tasks that others have submitted");
+            }
+            list.cursor = page.next;
+            if list.cursor.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     /// Deletes the queues of erased directories, and reports on them and on the other queues.

@@ -273,6 +273,7 @@ async fn change_inode(
         }
         None => {}
     }
+    record.modified = changed.modified.unwrap_or(record.modified);
     if let Some(attributes) = changed.attributes.clone() {
         (record.mode, record.uid) = (attributes.mode, attributes.uid);
         (record.gid, record.owner) = (attributes.gid, attributes.owner);

@@ -1,15 +1,15 @@
 //! Determines the value that an undo should give each touched row, and the foreign writes that
 //! conflict with it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use nexus_kernel::{Result, Revision};
 
-use super::collect::Name;
 use super::rows::{InodeRows, Rows};
 use super::timeline::{Foreign, Known, Timeline, WriteStatus};
 use super::values::{Attributes, Contents, Merged, naming};
+use crate::identity::Name;
 use crate::log::{RESTORE, UNDO};
 use crate::records::DentryRecord;
 use crate::session::Session;
@@ -32,6 +32,20 @@ impl Classified {
         inode.is_some_and(|inode| inode.goes() && inode.values_of_others().is_empty())
     }
 
+    /// Returns whether a file has nothing of our content, and we have not changed its name.
+    pub(super) fn is_settled(&self, rows: &Rows, ino: u64) -> bool {
+        let file = &self.inodes[&ino];
+        let mut names = self
+            .names
+            .iter()
+            .filter(|(_, status)| status.before().is_some());
+        file.merged
+            .as_ref()
+            .map_or(file.contents.before().is_none(), |it| it.is_now)
+            && file.attributes.before().is_none()
+            && !names.any(|(name, _)| rows.names[name].now().is_some_and(|it| it.ino == ino))
+    }
+
     pub(super) fn is_made(&self, ino: u64) -> bool {
         self.inodes.get(&ino).is_some_and(|inode| inode.is_made)
     }
@@ -40,6 +54,8 @@ impl Classified {
 pub(super) struct ClassifiedInode {
     pub contents: WriteStatus<Known<Contents>>,
     pub attributes: WriteStatus<Known<Attributes>>,
+    /// The modification time to restore, if the content stays as it is.
+    pub modified: Option<i64>,
     pub metadata: BTreeMap<String, WriteStatus<Known<Bytes>>>,
     /// Metadata that we did not touch, and that was removed when the file's last hard link was
     /// purged with a deleted tree. It returns if the file does.
@@ -85,40 +101,70 @@ impl ClassifiedInode {
 }
 
 /// The kind of each foreign write.
-pub(super) struct ForeignWrites(BTreeMap<Revision, Foreign>);
+#[derive(Default)]
+pub(super) struct ForeignWrites {
+    kinds: BTreeMap<Revision, Foreign>,
+    /// Those that a program made through a mount.
+    by_programs: BTreeSet<Revision>,
+}
 
 impl ForeignWrites {
+    /// Adds the foreign writes to the rows that are not known yet.
     pub(super) async fn look_up(
+        &mut self,
         session: &Session,
         rows: &Rows,
         ours: impl Fn(Revision) -> bool,
-    ) -> Result<Self> {
+    ) -> Result<()> {
         let revisions = rows.revisions().into_iter();
-        Self::of(
-            session,
-            revisions.filter(|revision| !ours(*revision)).collect(),
-        )
-        .await
+        let new = revisions
+            .filter(|it| !ours(*it) && !self.kinds.contains_key(it))
+            .collect();
+        let more = Self::of(session, new).await?;
+        self.kinds.extend(more.kinds);
+        self.by_programs.extend(more.by_programs);
+        Ok(())
+    }
+
+    pub(super) fn has_operations(&self) -> bool {
+        self.kinds.values().any(|kind| *kind != Foreign::Unlogged)
     }
 
     pub(super) async fn of(session: &Session, revisions: Vec<Revision>) -> Result<Self> {
         let found = session.of_records(&revisions, |record| match record.operation.as_deref() {
-            Some(UNDO | RESTORE) => Foreign::Return(record.about),
-            _ => Foreign::Change,
+            Some(UNDO | RESTORE) => (Foreign::Return(record.about), false),
+            _ => (Foreign::Change, record.program.is_some()),
         });
-        let mut foreign = found.await?;
+        let (mut found, mut writes) = (found.await?, Self::default());
         for revision in revisions {
-            foreign.entry(revision).or_insert(Foreign::Unlogged);
+            let (kind, has_program) = found
+                .remove(&revision)
+                .unwrap_or((Foreign::Unlogged, false));
+            writes.kinds.entry(revision).or_insert(kind);
+            writes.by_programs.extend(has_program.then_some(revision));
         }
-        Ok(Self(foreign))
+        Ok(writes)
+    }
+
+    /// Returns whether a write may be only a stage. Programs take content away and put it back, as
+    /// `git stash` does, without making it theirs.
+    pub(super) fn is_by_program(&self, revision: Revision) -> bool {
+        self.by_programs.contains(&revision)
     }
 
     pub(super) fn foreign(&self, revision: Revision) -> Foreign {
-        self.0.get(&revision).cloned().unwrap_or(Foreign::Change)
+        self.kinds
+            .get(&revision)
+            .cloned()
+            .unwrap_or(Foreign::Change)
+    }
+
+    pub(super) fn undoes(&self, revision: Revision, undone: Revision) -> bool {
+        matches!(self.kinds.get(&revision), Some(Foreign::Return(about)) if about.contains(&undone))
     }
 
     pub(super) fn is_unlogged(&self, revision: Revision) -> bool {
-        self.0.get(&revision) == Some(&Foreign::Unlogged)
+        self.kinds.get(&revision) == Some(&Foreign::Unlogged)
     }
 }
 
@@ -129,10 +175,13 @@ pub(super) struct Classifier<'j, F> {
 }
 
 impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
-    pub(super) fn classify(&self, rows: &Rows) -> Classified {
+    pub(super) fn classify(&self, rows: &Rows, restore_times: bool) -> Classified {
         let (mut displaced, mut taken_back) = (Vec::new(), BTreeMap::new());
         let names = rows.names.iter().map(|(name, timeline)| {
             let mut standing = self.raw_standing(timeline);
+            if self.is_undone(timeline, standing.conflicts()) {
+                standing = WriteStatus::Untouched;
+            }
             if let WriteStatus::Touched { before, by, .. } = &mut standing {
                 // A name that we removed together with a file of ours is not restored without that
                 // file.
@@ -151,7 +200,7 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
         });
         let names = names.collect();
         let inodes = rows.inodes.iter();
-        let inodes = inodes.map(|(ino, inode)| (*ino, self.inode(inode)));
+        let inodes = inodes.map(|(ino, inode)| (*ino, self.inode(inode, restore_times)));
         Classified {
             names,
             inodes: inodes.collect(),
@@ -160,15 +209,39 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
         }
     }
 
-    fn inode(&self, rows: &InodeRows) -> ClassifiedInode {
+    /// Returns whether an undo of our last write to a name has put another entry there, which
+    /// [returned](super::parents) from a deleted directory.
+    fn is_undone(&self, name: &Timeline<DentryRecord>, later: &[Revision]) -> bool {
+        let last = name.writes.iter().rfind(|(by, _)| (self.ours)(*by));
+        let undo = last.zip(later.first()).filter(|_| name.before.is_none());
+        undo.is_some_and(|((last, entry), by)| entry.is_some() && self.others.undoes(*by, *last))
+    }
+
+    fn inode(&self, rows: &InodeRows, restore_times: bool) -> ClassifiedInode {
         let content = rows.timeline.side(Contents::of);
-        let contents = self.value(rows, &content);
+        let mut contents = self.value(rows, &content);
+        if let WriteStatus::Touched { by, .. } = &mut contents
+            && let Some((last, left @ Some(_))) =
+                content.writes.iter().rfind(|(by, _)| (self.ours)(*by))
+            && left == content.now()
+        {
+            by.retain(|by| by < last || !self.others.is_by_program(*by));
+        }
         // Metadata that we removed together with a file of ours is not restored without that file.
         let stays_gone = contents.before().is_none() && self.is_taken_by_us(&content);
         let metadata = rows.metadata.iter().filter(|_| !stays_gone);
         let is_made = matches!(contents.before(), Some(None));
         ClassifiedInode {
-            attributes: self.value(rows, &rows.timeline.side(Attributes::of)),
+            attributes: self.value(rows, &self.attributes(rows)),
+            modified: match contents.before() {
+                None if restore_times
+                    || content.writes.is_empty()
+                        && rows.timeline.side(naming).writes.is_empty() =>
+                {
+                    self.modified(rows)
+                }
+                _ => None,
+            },
             metadata: metadata
                 .map(|(key, timeline)| (key.clone(), self.standing(timeline)))
                 .collect(),
@@ -230,13 +303,20 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
             && self.is_taken_by_us(&contents)
     }
 
+    /// Returns whether others had written to a file that we created and deleted.
+    pub(super) fn has_deleted_foreign_text(&self, rows: &Rows, ino: u64) -> bool {
+        let writes = || self.changes_of_others(&rows.inodes[&ino].timeline.side(Contents::of));
+        self.is_made_and_taken(rows, ino)
+            && writes().into_iter().any(|by| self.is_foreign_change(by))
+    }
+
     fn is_taken_by_us(&self, contents: &Timeline<Known<Contents>>) -> bool {
         let last = contents.writes.last();
         last.is_some_and(|(revision, value)| value.is_none() && (self.ours)(*revision))
     }
 
     fn uses(&self, rows: &InodeRows) -> Vec<Revision> {
-        let mut uses = self.changes_of_others(&rows.timeline.side(Attributes::of));
+        let mut uses = self.changes_of_others(&self.attributes(rows));
         for metadata in rows.metadata.values() {
             uses.extend(self.changes_of_others(metadata));
         }
@@ -255,7 +335,7 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
 
     /// Returns the status of a row, treating a row that already has the value to restore as
     /// untouched.
-    fn standing<V: Clone + PartialEq>(&self, timeline: &Timeline<V>) -> WriteStatus<V> {
+    pub(super) fn standing<V: Clone + PartialEq>(&self, timeline: &Timeline<V>) -> WriteStatus<V> {
         let standing = self.raw_standing(timeline);
         match standing.before() {
             Some(before) if before == timeline.now() => WriteStatus::Untouched,

@@ -1,201 +1,127 @@
-//! Selects the operations to undo from the operation log, and lists the rows that they touched.
+//! Selects the operations to undo from the operation log.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytes::Bytes;
-use nexus_kernel::{Error, Freshness, KeyRange, Result, Revision, Scan};
-use nexus_service_api::helpers::Scanner;
+use nexus_api::{MOUNT_SESSION, NEEDS_JOB};
+use nexus_kernel::{Error, Freshness, Result, Revision, Scan};
+use nexus_macros::compile_once;
 
-use super::{UNDO_OPERATIONS_MAX, UndoOptions, UndoWhat};
-use crate::hidden_versions::is_note;
+use super::limits::{Extent, RECORDS, too_much};
+use super::remainder::Remains;
+use super::request::Request;
+use super::selection::{Selection, Touch};
+use super::{UNDO_OPERATIONS_MAX, UndoWhat, marks};
+use crate::activity::moved_from;
+use crate::identity::{Directories, Identity, before};
 use crate::keys;
 use crate::log::{self, Change, ChangeKind, Record, Whole};
-use crate::path;
 use crate::session::Session;
 use crate::types::At;
 
 /// The number of log rows read at a time.
 const PAGE: usize = 500;
-/// The maximum number of log records searched for the operations of a range or an actor.
+/// The maximum number of log records that one commit's operations are searched in.
 const LOOK_MAX: usize = 1_000_000;
+/// The revision after which operations are selected, and the last one.
+pub(super) type Span = [Revision; 2];
 
-/// The maximum number of changes in the operations of one undo. Undoing more would not fit in a
-/// commit, unless they all affect the same few files.
-const CHANGES_MAX: usize = 1_000_000;
-
-/// The maximum stored size of the log records of one undo, in bytes.
-const BYTES_MAX: usize = 128 << 20;
-/// The number of log records fetched at a time.
-pub(super) const RECORDS: usize = 8;
-
-/// A name in a directory.
-pub(super) type Name = (u64, String);
-
-/// The operations to undo, oldest first. Each keeps only the changes that are visible to the caller
-/// and within the requested path. An operation with no such changes is not selected, and its writes
-/// count as foreign.
-pub(super) struct Operations {
-    pub records: BTreeMap<Revision, Record>,
-    /// The operations that are already undone, each with the commit that undid it. Undoing a set
-    /// again reverts whatever the first undo left.
-    pub marks: BTreeMap<Revision, Revision>,
-    /// For each operation, the inodes of the changes that were filtered out.
-    pub hidden: BTreeMap<Revision, BTreeSet<u64>>,
-}
-
-/// The rows that the operations may have touched, each with the first revision that may have
-/// touched it.
-#[derive(Default)]
-pub(super) struct Touched {
-    pub names: BTreeMap<Name, Revision>,
-    pub inodes: BTreeMap<u64, Revision>,
-    /// Inodes whose custom metadata the operations may have touched.
-    pub metadata: BTreeSet<u64>,
-    /// Inodes whose content or attributes the operations may have touched.
-    pub values: BTreeSet<u64>,
-    /// The path of each inode as the operations recorded it. The caller may see these paths.
-    pub paths: BTreeMap<u64, String>,
-    /// The path of each name as the operations recorded it.
-    pub name_paths: BTreeMap<Name, String>,
-    /// Trees that were deleted as a whole.
-    pub deleted: Vec<DeletedTree>,
-    /// Directories that still existed, away from their old location, when their contents were
-    /// examined.
-    pub seen: BTreeSet<u64>,
-    /// Inodes that the undo must leave unchanged, each with the last revision responsible. Either
-    /// the operations also changed them at a path that is hidden from the caller or outside the
-    /// requested path, or another file has taken their place.
-    pub hidden: BTreeMap<u64, Revision>,
-}
-
-/// A directory that was deleted with all its contents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct DeletedTree {
-    pub top: u64,
-    pub revision: Revision,
-}
-
-impl Touched {
-    pub(super) fn name(&mut self, name: Name, revision: Revision) {
-        let first = self.names.entry(name).or_insert(revision);
-        *first = revision.min(*first);
-    }
-
-    pub(super) fn inode(&mut self, ino: u64, revision: Revision) {
-        let first = self.inodes.entry(ino).or_insert(revision);
-        *first = revision.min(*first);
-    }
-
-    /// Converts paths relative to the directory `top` into full paths, each paired with `top`.
-    pub(super) fn below(&self, top: u64, paths: Vec<String>) -> Vec<(u64, String)> {
-        let above = self.paths.get(&top).map_or("", String::as_str);
-        let paths = paths.into_iter();
-        paths
-            .map(|below| (top, format!("{above}{below}")))
-            .collect()
-    }
-
-    fn change(&mut self, change: &Change, record: &Record) {
-        let (ino, revision) = (change.ino.0, record.revision);
-        self.inode(ino, revision);
-        self.paths.insert(ino, change.path.clone());
-        let of_inode = matches!(
-            change.kind,
-            ChangeKind::AttributeChange | ChangeKind::MetadataChange
-        );
-        if !of_inode && let Some((_, name)) = path::split(&change.path) {
-            let name = (change.parent.0, name.to_owned());
-            self.name_paths.insert(name.clone(), change.path.clone());
-            self.name(name, revision);
-        }
-        let old = change.old_path.as_deref().and_then(path::split);
-        if let (Some(parent), Some((_, name))) = (change.old_parent, old) {
-            let name = (parent.0, name.to_owned());
-            self.name_paths
-                .extend(change.old_path.clone().map(|path| (name.clone(), path)));
-            self.name(name, revision);
-        }
-        if change.kind == ChangeKind::DirDelete {
-            let top = ino;
-            self.deleted.push(DeletedTree { top, revision });
-        }
-        if may_touch_metadata(change, record) {
-            self.metadata.insert(ino);
-        }
-        if may_touch_values(change, record) {
-            self.values.insert(ino);
-        }
-    }
-}
-
-fn may_touch_metadata(change: &Change, record: &Record) -> bool {
-    record.operation.is_some()
-        || match change.kind {
-            ChangeKind::MetadataChange | ChangeKind::FileDelete | ChangeKind::DirDelete => true,
-            // The metadata of a newly created file is removed together with the file.
-            ChangeKind::FileWrite => change.version > 1,
-            _ => false,
-        }
-}
-
-fn may_touch_values(change: &Change, record: &Record) -> bool {
-    let only_elsewhere = matches!(
-        change.kind,
-        ChangeKind::FileRename
-            | ChangeKind::DirRename
-            | ChangeKind::LinkCreate
-            | ChangeKind::MetadataChange
-    );
-    record.operation.is_some() || !only_elsewhere
+/// Builds a [`Selection`] from log records.
+pub(super) struct Collector<'c> {
+    pub session: &'c Session,
+    pub request: &'c Request,
+    pub extent: Extent<'c>,
+    pub selection: Selection,
+    pub directories: Directories<'c>,
+    /// The wanted operations in each fork, wherever they are and even if they are undone.
+    pub in_forks: BTreeMap<u64, BTreeSet<Revision>>,
+    /// Deletions of directories that only contain the paths that were asked for.
+    pub around: Vec<Touch>,
+    /// The paths that were asked for, below which changes are hidden from the caller.
+    pub hiding: BTreeSet<&'c str>,
+    pub sees_all: bool,
+    span: Span,
+    /// Whether each undo that reverted a wanted operation is wanted itself.
+    undos: HashMap<Revision, bool>,
+    bytes: usize,
 }
 
 impl Session {
-    /// Returns the selected operations, limited to the changes that are visible to the caller and
-    /// below `prefix`.
-    pub(super) async fn operations(
-        &self,
-        options: &UndoOptions,
-        prefix: Option<&str>,
-    ) -> Result<Operations> {
-        let mut gathered = OperationCollector::new(prefix);
+    pub(super) async fn span(&self, what: &UndoWhat) -> Result<Span> {
         self.zone.prepared.admit_read_of_all().await?;
-        match &options.what {
+        let newest = self.zone.revision().await?;
+        Ok(match what {
             UndoWhat::Operation(revision) => {
                 self.zone.check_reached(*revision).await?;
                 self.check_reaches_back_to(*revision).await?;
-                self.collect_all_visible(&[*revision], &mut gathered)
-                    .await?;
+                [before(*revision), *revision]
             }
             UndoWhat::Range { from, to } => {
                 check_range(*from, *to)?;
-                let before = Revision(from.0.saturating_sub(1));
-                self.logged(before, *to, |_| true, &mut gathered).await?;
-                self.check_log_reaches(before)?;
+                [before(*from).min(newest), newest.min(*to)]
             }
-            UndoWhat::OfSession(session) => self.of_session(session, &mut gathered).await?,
-            UndoWhat::OfActor {
-                actor,
-                since,
-                until,
-            } => {
-                let since = self.point_or(since.as_ref(), Revision::ZERO).await?;
-                let newest = self.zone.revision().await?;
-                let until = self.point_or(until.as_ref(), newest).await?;
-                let is_wanted = |record: &Record| record.actor == *actor;
-                self.logged(since, until, is_wanted, &mut gathered).await?;
-                self.check_log_reaches(since)?;
-            }
+            UndoWhat::OfSession(_) => [Revision::ZERO, newest],
+            UndoWhat::OfActor { since, until, .. } => [
+                self.point_or(since.as_ref(), Revision::ZERO).await?,
+                self.point_or(until.as_ref(), newest).await?,
+            ],
+        })
+    }
+
+    /// Returns the wanted operations, limited to the changes that the caller may see and asked for.
+    #[compile_once]
+    pub(super) async fn select(
+        &self,
+        request: &Request,
+        span: Span,
+        extent: Extent<'_>,
+    ) -> Result<Selection> {
+        let mut collector = Collector {
+            session: self,
+            request,
+            extent,
+            selection: Selection::default(),
+            directories: Directories::new(self.view(At::Latest).await?, span[1]),
+            in_forks: BTreeMap::new(),
+            around: Vec::new(),
+            hiding: BTreeSet::new(),
+            sees_all: self.sees_all().await?,
+            span,
+            undos: HashMap::new(),
+            bytes: 0,
+        };
+        match &request.what {
+            UndoWhat::Operation(revision) => collector.add_one(*revision).await?,
+            UndoWhat::OfSession(session) => collector.add_session(session).await?,
+            UndoWhat::Range { .. } | UndoWhat::OfActor { .. } => collector.add_span().await?,
         }
-        let mut operations = gathered.operations;
-        if let (UndoWhat::Operation(revision), true) =
-            (&options.what, operations.records.is_empty())
-        {
-            return Err(no_operation(*revision));
+        collector.add_merges().await?;
+        collector.split_trees().await?;
+        let Collector {
+            mut selection,
+            hiding,
+            ..
+        } = collector;
+        request.scope.limit(&mut selection, &hiding);
+        if request.allows_job && matches!(extent, Extent::Commit(_)) {
+            self.check_may_fit(&selection)?;
         }
-        operations.marks = self.marks(operations.records.keys()).await?;
-        self.check_not_undone(options, &operations)?;
-        Ok(operations.without_undone())
+        Ok(selection)
+    }
+
+    /// Fails before any row is read if the deleted files alone would not fit in a commit.
+    pub(super) fn check_may_fit(&self, selection: &Selection) -> Result<()> {
+        /// Bringing a file back writes and guards its inode and its name, and guards its history.
+        const ITEMS: usize = 5;
+        let mut known = BTreeSet::new();
+        let deleted = selection
+            .touches
+            .iter()
+            .filter(|it| known.insert(it.ino) && it.is_deletion());
+        match deleted.count() * ITEMS > self.zone.metastore.limits().txn_items_max {
+            true => Err(too_much()),
+            false => Ok(()),
+        }
     }
 
     async fn point_or(&self, at: Option<&At>, otherwise: Revision) -> Result<Revision> {
@@ -207,8 +133,7 @@ impl Session {
 
     /// Fails if history no longer has the state before a revision.
     pub(super) async fn check_reaches_back_to(&self, revision: Revision) -> Result<()> {
-        let before = Revision(revision.0.saturating_sub(1));
-        self.zone.check_readable(before).await
+        self.zone.check_readable(before(revision)).await
     }
 
     /// Fails if retention has collected the start of the selected log range, to prevent a partial
@@ -259,173 +184,249 @@ impl Session {
         }
         Ok(kept)
     }
+}
 
-    async fn collect_all_visible(
-        &self,
-        revisions: &[Revision],
-        gathered: &mut OperationCollector<'_>,
-    ) -> Result<()> {
-        for revisions in revisions.chunks(RECORDS) {
-            for whole in self.some_records(revisions).await? {
-                self.collect_visible(whole, gathered).await?;
-            }
+impl Collector<'_> {
+    async fn add_one(&mut self, revision: Revision) -> Result<()> {
+        let session = self.session;
+        for whole in session.some_records(&[revision]).await? {
+            self.add(whole.record).await?;
         }
-        Ok(())
+        let Selection {
+            operations,
+            remaining,
+            ..
+        } = &self.selection;
+        if operations.is_empty() && remaining.is_empty() && self.around.is_empty() {
+            return Err(no_operation(revision));
+        }
+        // A job that resumes may have undone the operation itself.
+        if let Some(by) = session.marks([revision].iter()).await?.get(&revision)
+            && matches!(self.extent, Extent::Commit(_))
+        {
+            return Err(Error::already_exists(
+                "this operation has already been undone; to reapply it, undo the \
+                 operation that undid it",
+            )
+            .with("operation", revision)
+            .with("undone_by", by));
+        }
+        if !self.request.is_save {
+            return Ok(());
+        }
+        let mut steps = Identity::new(session).steps_of_save(revision).await?;
+        if !steps.remove(&revision) {
+            let message = "this operation only concerned a temporary file, which is gone";
+            return Err(Error::already_exists(message).with("operation", revision));
+        }
+        self.add_revisions(&Vec::from_iter(steps)).await
     }
 
-    /// Collects the records after `after` and up to `until` that `wanted` accepts.
-    async fn logged(
-        &self,
-        after: Revision,
-        until: Revision,
-        wanted: impl Fn(&Record) -> bool,
-        gathered: &mut OperationCollector<'_>,
-    ) -> Result<()> {
-        let mut looked = 0;
-        let mut pages = self.scan_log(keys::log_between(after, until));
+    async fn add_span(&mut self) -> Result<()> {
+        let ([after, until], session) = (self.span, self.session);
+        let scan = Scan::forward(keys::log_between(after, until.max(after)), PAGE);
+        let (mut pages, mut looked) = (
+            session.zone.scanner(scan.bytes_max(log::HEADS_BYTES_MAX)),
+            0,
+        );
         while let Some(rows) = pages.next_page().await? {
-            self.caller.check_may_continue()?;
+            session.caller.check_may_continue()?;
             looked += rows.len();
-            if looked > LOOK_MAX {
+            if looked > LOOK_MAX
+                && !self.request.allows_job
+                && matches!(self.extent, Extent::Commit(_))
+            {
                 return Err(Error::limit(
                     "there are more than 1000000 operations between these points; choose \
                      points that are closer together",
-                ));
+                )
+                .with(NEEDS_JOB, true));
             }
-            for row in rows {
-                let head = log::decode(&row.key, row.value.bytes)?;
-                if wanted(&head.record)
-                    && let Some(whole) = head.whole(&*self.zone.metastore).await?
-                {
-                    self.collect_visible(whole, gathered).await?;
+            let heads = rows
+                .into_iter()
+                .map(|row| log::decode(&row.key, row.value.bytes));
+            let mut heads: Vec<log::Head> = heads.collect::<Result<_>>()?;
+            heads.retain(|head| self.wants(&head.record));
+            let revisions = Vec::from_iter(heads.iter().map(|it| it.record.revision));
+            let marks = session.marks(revisions.iter()).await?;
+            for head in heads {
+                if let Some(whole) = head.whole(&*session.zone.metastore).await? {
+                    self.add_unless_undone(whole.record, &marks).await?;
+                }
+            }
+        }
+        session.check_log_reaches(after)
+    }
+
+    async fn add_session(&mut self, name: &str) -> Result<()> {
+        let ([after, until], session) = (self.span, self.session);
+        let scan = Scan::forward(keys::session_log_between(name, after, until), PAGE);
+        let (mut pages, mut first) = (session.zone.scanner(scan), None);
+        while let Some(rows) = pages.next_page().await? {
+            let revisions =
+                Vec::from_iter(rows.iter().map(|row| Revision(keys::last_number(&row.key))));
+            first = first.or(revisions.first().copied());
+            self.add_revisions(&revisions).await?;
+        }
+        let actors = &self.selection.actors;
+        if name.starts_with(MOUNT_SESSION) && self.request.actors.is_empty() && actors.len() > 1 {
+            return Err(Error::invalid(
+                "several users or agents have had a mount at this path, so they share the session's \
+                 name; choose one with --actor",
+            )
+            .with("actors", Vec::from_iter(actors.iter().cloned()).join(", ")));
+        }
+        // The session index keeps the last entry whose record was collected, so this detects an
+        // incomplete session.
+        first.map_or(Ok(()), |first| session.check_log_reaches(before(first)))
+    }
+
+    async fn add_revisions(&mut self, revisions: &[Revision]) -> Result<()> {
+        let marks = self.session.marks(revisions.iter()).await?;
+        for revisions in revisions.chunks(RECORDS) {
+            for Whole { record, .. } in self.session.some_records(revisions).await? {
+                if self.wants(&record) {
+                    self.add_unless_undone(record, &marks).await?;
                 }
             }
         }
         Ok(())
     }
 
-    async fn of_session(&self, session: &str, gathered: &mut OperationCollector<'_>) -> Result<()> {
-        let range = keys::session_log_between(session, Revision::ZERO, Revision(u64::MAX - 1));
-        let mut pages = self.scan_log(range);
-        let mut revisions = Vec::new();
-        while let Some(rows) = pages.next_page().await? {
-            self.caller.check_may_continue()?;
-            revisions.extend(rows.iter().map(|row| Revision(keys::last_number(&row.key))));
-            check_count(revisions.len())?;
+    fn wants(&self, record: &Record) -> bool {
+        let Request { what, actors, .. } = self.request;
+        // What a person delegates is the agent's work, but what an agent delegates is its own.
+        let delegator = record
+            .on_behalf_of
+            .as_ref()
+            .filter(|it| it.starts_with("agent:"));
+        let is_in_session = match what {
+            UndoWhat::OfSession(name) => record.session.as_ref() == Some(name),
+            _ => true,
+        };
+        let mut authors = delegator.into_iter().chain([&record.actor]);
+        record.revision <= self.span[1]
+            && is_in_session
+            && (actors.is_empty() || authors.any(|it| actors.contains(it)))
+    }
+
+    /// If an operation and its undo are both wanted, both are undone, because they may have blocked
+    /// other operations.
+    async fn add_unless_undone(
+        &mut self,
+        record: Record,
+        marks: &BTreeMap<Revision, Revision>,
+    ) -> Result<()> {
+        self.note_forks(&record).await?;
+        let Some(by) = marks.get(&record.revision) else {
+            return self.add(record).await;
+        };
+        if !self.undos.contains_key(by) {
+            let undo = self.session.some_records(&[*by]).await?.pop();
+            let scope = &self.request.scope;
+            let is_wanted = undo.is_some_and(|Whole { record, .. }| {
+                self.wants(&record) && record.changes.iter().any(|it| scope.has_prefix(&it.path))
+            });
+            self.undos.insert(*by, is_wanted);
         }
-        self.collect_all_visible(&revisions, gathered).await?;
-        // The session index keeps the last entry whose record was collected, so this detects an
-        // incomplete session.
-        if let Some(first) = revisions.first() {
-            self.check_log_reaches(Revision(first.0.saturating_sub(1)))?;
+        if self.undos[by] {
+            return self.add(record).await;
+        }
+        // Undoing a shared session for a second time must not take the other actor's work.
+        if matches!(&self.request.what, UndoWhat::OfSession(name) if name.starts_with(MOUNT_SESSION))
+            && !self.selection.actors.contains(&record.actor)
+        {
+            let seen = self.session.visible_part(record).await?;
+            self.selection.actors.extend(seen.map(|it| it.actor));
         }
         Ok(())
     }
 
-    fn scan_log(&self, range: KeyRange) -> Scanner<'_> {
-        let scan = Scan::forward(range, PAGE).bytes_max(log::HEADS_BYTES_MAX);
-        self.zone.scanner(scan)
-    }
-
-    fn check_not_undone(&self, options: &UndoOptions, operations: &Operations) -> Result<()> {
-        match (&options.what, operations.marks.first_key_value()) {
-            (UndoWhat::Operation(revision), Some((_, by))) => Err(Error::already_exists(
-                "this operation has already been undone; to reapply it, undo the \
-                 operation that undid it",
-            )
-            .with("operation", revision)
-            .with("undone_by", by)),
-            _ => Ok(()),
+    async fn add(&mut self, record: Record) -> Result<()> {
+        if self.add_changes(&record, &record.changes).await? {
+            self.selection.actors.insert(record.actor);
         }
+        Ok(())
     }
 
-    /// Collects the changes of an operation that are visible to the caller and within the requested
-    /// path. The other changes are dropped.
-    async fn collect_visible(
-        &self,
-        whole: Whole,
-        gathered: &mut OperationCollector<'_>,
-    ) -> Result<()> {
-        let Whole { mut record, bytes } = whole;
-        let (mut seen, mut hidden) = (Vec::new(), BTreeSet::new());
-        let changes = std::mem::take(&mut record.changes).into_iter();
-        for change in changes.filter(|change| !change.kind.leaves_files()) {
-            if self
-                .is_change_visible(&change, record.revision, gathered.prefix)
-                .await?
-            {
-                seen.push(change);
+    /// Adds those changes of an operation that the caller may see, and that are within the prefix.
+    /// Returns whether there are any.
+    pub(super) async fn add_changes(
+        &mut self,
+        record: &Record,
+        changes: &[Change],
+    ) -> Result<bool> {
+        let (revision, mut left_out, mut is_selected) = (record.revision, Vec::new(), false);
+        for change in changes.iter().filter(|it| !it.kind.leaves_files()) {
+            if change.kind == ChangeKind::DirDelete && self.request.scope.lies_below(&change.path) {
+                if self.may_know(change, &change.path, revision).await? {
+                    self.around.extend(Touch::of(change, record));
+                }
+            } else if self.admits(change, revision).await? {
+                Touch::of(change, record).try_for_each(|touch| self.push(touch))?;
+                is_selected = true;
             } else {
-                hidden.insert(change.ino.0);
+                left_out.push(change.ino.0);
             }
         }
-        if seen.is_empty() {
-            return Ok(());
+        if is_selected {
+            let selection = &mut self.selection;
+            selection.partial.extend(left_out.first().map(|_| revision));
+            selection
+                .hidden
+                .extend(left_out.iter().map(|ino| (*ino, revision)));
+            selection
+                .records
+                .extend(marks::summary(record).map(|it| (revision, it)));
         }
-        record.changes = seen;
-        gathered.add(record, hidden, bytes)
+        Ok(is_selected)
     }
 
-    /// Returns whether a change is visible and within `prefix`. For a move, this must hold for both
-    /// paths.
-    async fn is_change_visible(
+    /// Returns whether a change is visible and within the prefix, for a move at both of its paths.
+    async fn admits(&mut self, change: &Change, when: Revision) -> Result<bool> {
+        let (scope, mut is_whole, mut chosen) = (&self.request.scope, true, None);
+        let mut is_hidden = false;
+        for path in moved_from(change).into_iter().chain([&*change.path]) {
+            if !scope.has_prefix(path) {
+                is_whole = false;
+            } else if !self.may_know(change, path, when).await? {
+                (is_whole, is_hidden) = (false, true);
+                self.hiding.extend(scope.root_of(path));
+            } else if scope.root_of(path).is_some() {
+                chosen = Some(path);
+            }
+        }
+        if let Some(path) = chosen.filter(|_| !is_whole) {
+            self.selection.remaining.insert(match is_hidden {
+                true => Remains::Hidden.at(None),
+                false => Remains::OutsidePath.at(Some(path.to_owned())),
+            });
+        }
+        Ok(is_whole)
+    }
+
+    pub(super) async fn may_know(
         &self,
         change: &Change,
+        path: &str,
         when: Revision,
-        prefix: Option<&str>,
     ) -> Result<bool> {
-        let paths = [Some(&change.path), change.old_path.as_ref()];
-        for path in paths.into_iter().flatten() {
-            let within = prefix.is_none_or(|prefix| path::is_within(path, prefix));
-            if !within || !self.may_know(change, path, when).await? {
-                return Ok(false);
-            }
+        Ok(self.sees_all || self.session.may_know(change, path, when).await?)
+    }
+
+    pub(super) fn push(&mut self, touch: Touch) -> Result<()> {
+        let Selection {
+            operations,
+            touches,
+            ..
+        } = &mut self.selection;
+        self.bytes += touch.path.len();
+        operations.insert(touch.revision);
+        touches.push(touch);
+        if operations.len() > UNDO_OPERATIONS_MAX && matches!(self.extent, Extent::Commit(_)) {
+            return Err(too_much().with("operations_max", UNDO_OPERATIONS_MAX));
         }
-        Ok(true)
-    }
-}
-
-impl Operations {
-    /// Returns the rows that the operations touched.
-    pub(super) fn touched(&self) -> Touched {
-        let mut touched = Touched::default();
-        for (revision, record) in &self.records {
-            for change in record.changes.iter().filter(|it| !is_note(it)) {
-                touched.change(change, record);
-            }
-            let hidden = self.hidden.get(revision).into_iter().flatten();
-            touched.hidden.extend(hidden.map(|ino| (*ino, *revision)));
-        }
-        // Handle the latest deletion first, so that a file with names in several trees has the
-        // state that it had when the last tree was deleted.
-        touched.deleted.sort_by_key(|tree| Reverse(tree.revision));
-        touched
-    }
-
-    /// Returns whether no change of the operations was filtered out.
-    pub(super) fn are_whole(&self) -> bool {
-        let mut records = self.records.keys();
-        records.all(|revision| !self.hidden.contains_key(revision))
-    }
-
-    pub(super) fn contain(&self, revision: Revision) -> bool {
-        self.records.contains_key(&revision)
-    }
-
-    pub(super) fn first(&self) -> Option<Revision> {
-        self.records.first_key_value().map(|(first, _)| *first)
-    }
-
-    /// Drops the operations that were already undone by an operation outside this set. If an
-    /// operation and its undo are both in the set, both are undone, because they may have blocked
-    /// other operations.
-    fn without_undone(mut self) -> Self {
-        let all: BTreeSet<Revision> = self.records.keys().copied().collect();
-        let marks = &self.marks;
-        let undone_by = |revision: &Revision| marks.get(revision);
-        self.records
-            .retain(|revision, _| undone_by(revision).is_none_or(|by| all.contains(by)));
-        self
+        self.extent.check(touches.len(), self.bytes)
     }
 }
 
@@ -448,58 +449,4 @@ fn check_range(from: Revision, to: Revision) -> Result<()> {
     )
     .with("from", from)
     .with("to", to))
-}
-
-fn check_count(operations: usize) -> Result<()> {
-    if operations <= UNDO_OPERATIONS_MAX {
-        return Ok(());
-    }
-    Err(Error::limit(
-        "more than 100000 operations cannot be undone at once; undo them in smaller \
-         ranges, newest first",
-    )
-    .with("operations_max", UNDO_OPERATIONS_MAX))
-}
-
-/// Accumulates the selected operations, and enforces the size limits of one undo.
-struct OperationCollector<'p> {
-    prefix: Option<&'p str>,
-    operations: Operations,
-    changes: usize,
-    bytes: usize,
-}
-
-impl<'p> OperationCollector<'p> {
-    const fn new(prefix: Option<&'p str>) -> Self {
-        Self {
-            prefix,
-            operations: Operations {
-                records: BTreeMap::new(),
-                marks: BTreeMap::new(),
-                hidden: BTreeMap::new(),
-            },
-            changes: 0,
-            bytes: 0,
-        }
-    }
-
-    fn add(&mut self, record: Record, hidden: BTreeSet<u64>, bytes: usize) -> Result<()> {
-        self.changes += record.changes.len();
-        self.bytes += bytes;
-        if !hidden.is_empty() {
-            self.operations.hidden.insert(record.revision, hidden);
-        }
-        let records = &mut self.operations.records;
-        records.insert(record.revision, record);
-        if self.changes > CHANGES_MAX || self.bytes > BYTES_MAX {
-            return Err(Error::limit(
-                "these operations changed too much to be undone at once; undo them in \
-                 smaller ranges, newest first",
-            )
-            .with("operations", records.len())
-            .with("changes_max", CHANGES_MAX)
-            .with("record_bytes_max", BYTES_MAX));
-        }
-        check_count(records.len())
-    }
 }

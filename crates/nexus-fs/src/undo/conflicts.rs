@@ -6,8 +6,8 @@ use nexus_kernel::Revision;
 
 use super::OnConflict;
 use super::classify::{Classified, Classifier};
-use super::collect::Name;
 use super::rows::Rows;
+use crate::identity::Name;
 
 /// The causes of the conflicts of each inode, whether or not they are overridden.
 pub(super) type Conflicts = BTreeMap<u64, BTreeSet<Cause>>;
@@ -21,6 +21,7 @@ pub(super) struct Cause {
     /// operation.
     pub collected: bool,
     pub loses: LostWork,
+    pub message: Option<&'static str>,
 }
 
 /// The foreign work that would be lost if a conflict were overridden.
@@ -40,6 +41,7 @@ impl Cause {
         can_force: false,
         collected: true,
         loses: LostWork::Nothing,
+        message: None,
     };
 
     pub(super) const fn work(by: Option<Revision>, can_force: bool, loses: LostWork) -> Self {
@@ -48,6 +50,18 @@ impl Cause {
             can_force,
             collected: false,
             loses,
+            message: None,
+        }
+    }
+
+    pub(super) const fn explained(
+        by: Option<Revision>,
+        can_force: bool,
+        message: &'static str,
+    ) -> Self {
+        Self {
+            message: Some(message),
+            ..Self::work(by, can_force, LostWork::Nothing)
         }
     }
 }

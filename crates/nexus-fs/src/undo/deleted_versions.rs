@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use nexus_kernel::Result;
 
 use super::UndoKind;
-use super::collect::{Name, Operations};
 use super::marks::Marks;
 use super::places::DirectoryPaths;
 use super::plan::Plan;
 use super::report::Step;
+use super::selection::{Act, Part};
 use crate::hidden_versions::{HiddenVersions, is_note, note};
+use crate::identity::Name;
 use crate::log::Change;
 use crate::path;
 use crate::tx::Tx;
@@ -19,12 +20,12 @@ use crate::tx::Tx;
 /// Shows or hides the versions in `tx`, and returns a step for each name that this changes.
 pub(super) async fn stage(
     tx: &mut Tx<'_>,
-    operations: &Operations,
+    part: &Part<'_>,
     marks: &Marks,
     plan: &Plan,
 ) -> Result<Vec<Step>> {
-    let changes = operations.records.values().flat_map(|it| &it.changes);
-    let selected: BTreeSet<Name> = changes.filter_map(noted_name).collect();
+    let notes = part.touches.iter().filter(|it| it.act == Act::Note);
+    let selected: BTreeSet<Name> = notes.map(|it| (it.parent, it.name().to_owned())).collect();
     let mut names = BTreeMap::<Name, (u64, BTreeMap<u64, bool>)>::new();
     for (record, stands) in &marks.deletions {
         if let (Some(change), Some(id)) = (record.changes.first(), record.about.first())

@@ -13,7 +13,7 @@ use super::visibility::readable_path;
 use crate::path;
 use crate::resolve::End;
 use crate::session::Session;
-use crate::tx::Tx;
+use crate::types::At;
 
 /// The maximum number of paths that an undo reports as kept, and that it accepts to discard.
 pub const UNDO_DISCARD_MAX: usize = 10_000;
@@ -31,23 +31,24 @@ pub(super) fn normalized(paths: &[String]) -> Result<Vec<String>> {
     paths.map(|path| path.map(str::to_owned)).collect()
 }
 
-/// Returns the inodes at the paths to discard.
-pub(super) async fn inodes_at(tx: &Tx<'_>, paths: &[String]) -> Result<BTreeSet<u64>> {
-    let mut inodes = BTreeSet::new();
-    for path in paths {
-        let view = tx.view();
-        let place = tx.caller.resolve(&view, path, false).await?;
-        tx.caller.permit_at(Action::Delete, &place).await?;
-        let End::Found(dentry) = place.end else {
-            return Err(Error::not_found(
-                "a path to discard does not exist; a dry run lists the paths at which \
-                 changes by others block the undo",
-            )
-            .with("path", path));
-        };
-        inodes.insert(dentry.ino);
+impl Session {
+    pub(super) async fn inodes_to_discard(&self, paths: &[String]) -> Result<BTreeSet<u64>> {
+        let mut inodes = BTreeSet::new();
+        for path in paths {
+            let view = self.view(At::Latest).await?;
+            let place = self.caller.resolve(&view, path, false).await?;
+            self.caller.permit_at(Action::Delete, &place).await?;
+            let End::Found(dentry) = place.end else {
+                return Err(Error::not_found(
+                    "a path to discard does not exist; a dry run lists the paths at which \
+                     changes by others block the undo",
+                )
+                .with("path", path));
+            };
+            inodes.insert(dentry.ino);
+        }
+        Ok(inodes)
     }
-    Ok(inodes)
 }
 
 impl TreeCheck<'_, '_> {

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::classify::Classified;
-use super::collect::Name;
 use super::conflicts::{Cause, ConflictPolicy, LostWork};
 use super::groups::Groups;
 use super::rows::Rows;
+use crate::identity::Name;
 
 /// The inodes that an undo excludes, either entirely or only with respect to their names.
 #[derive(Clone)]

@@ -8,7 +8,7 @@ use nexus_kernel::Revision;
 use super::classify::{Classified, ClassifiedInode, Classifier};
 use super::rows::{InodeRows, Rows};
 use super::timeline::{Timeline, WriteStatus};
-use super::values::{Attributes, Contents};
+use super::values::Contents;
 
 impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
     /// Keeps each value that a foreign write changed after ours, and undoes only our writes after
@@ -48,7 +48,7 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
         if inode.is_made {
             inode.attributes = WriteStatus::Untouched;
         } else {
-            let attributes = rows.timeline.side(Attributes::of);
+            let attributes = self.attributes(rows);
             self.spare_value(&attributes, &mut inode.attributes);
         }
         for (key, standing) in &mut inode.metadata {

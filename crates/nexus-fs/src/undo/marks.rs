@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use nexus_kernel::{Freshness, Guard, Op, Result, Revision, Value};
 
-use super::collect::Operations;
+use super::selection::Part;
 use crate::hidden_versions::DELETE_VERSION;
 use crate::keys;
 use crate::log::{Record, UNDO};
@@ -41,11 +41,12 @@ fn marked_by(mark: &Value) -> Revision {
     }
 }
 
-/// Drops the changes of a record, unless it deleted a version.
-fn summary(record: &Record) -> Record {
-    match record.operation.as_deref() {
-        Some(DELETE_VERSION) => record.clone(),
-        _ => record.with_changes(Vec::new()),
+/// Returns what is needed of a record to plan the marks. Most operations affect only their own mark.
+pub(super) fn summary(record: &Record) -> Option<Record> {
+    match record.operation.as_deref()? {
+        DELETE_VERSION => Some(record.clone()),
+        UNDO => Some(record.with_changes(Vec::new())),
+        _ => None,
     }
 }
 
@@ -71,13 +72,18 @@ enum MarkChange {
 impl Session {
     /// Finds the marks to write. If an undo is itself undone, the operations that it undid are back in
     /// effect, and so on recursively.
-    pub(super) async fn plan_marks(&self, operations: &Operations) -> Result<Marks> {
+    pub(super) async fn plan_marks(&self, part: &Part<'_>) -> Result<Marks> {
         let mut deletions = Vec::new();
         let mut all: BTreeMap<Revision, MarkChange> = BTreeMap::new();
         let mut work: Vec<(Record, bool)> = Vec::new();
-        for (revision, record) in &operations.records {
+        for revision in &part.operations {
             all.insert(*revision, MarkChange::Undone);
-            work.push((summary(record), false));
+            work.extend(
+                part.selection
+                    .records
+                    .get(revision)
+                    .map(|it| (it.clone(), false)),
+            );
         }
         while let Some((record, stands)) = work.pop() {
             if record.operation.as_deref() == Some(DELETE_VERSION) {
@@ -85,7 +91,7 @@ impl Session {
                 continue;
             }
             // A partial undo has marked none of its operations.
-            if record.operation.as_deref() != Some(UNDO) || record.partly {
+            if record.partly {
                 continue;
             }
             let about: Vec<Revision> = record.about.clone();
@@ -101,8 +107,14 @@ impl Session {
             };
             all.extend(turned.iter().map(|of| (*of, becomes)));
             let heads = self.of_records(&turned, |it| summary(&it)).await?;
-            work.extend(heads.into_values().map(|record| (record, !stands)));
+            work.extend(
+                heads
+                    .into_values()
+                    .flatten()
+                    .map(|record| (record, !stands)),
+            );
         }
+        all.retain(|revision, _| !part.unfinished.contains(revision));
         Ok(Marks { all, deletions })
     }
 }

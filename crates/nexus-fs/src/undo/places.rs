@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use nexus_kernel::{Result, Revision};
 
-use super::collect::Name;
 use super::plan::Plan;
+use crate::identity::Name;
 use crate::keys;
 use crate::path;
 use crate::records::{DentryRecord, kind_of, unreadable};

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use nexus_kernel::{Result, Revision};
 
 use super::classify::{Classified, ClassifiedInode};
-use super::collect::Name;
 use super::exclusions::Exclusions;
 use super::places::DirectoryPaths;
 use super::rows::Rows;
 use super::timeline::WriteStatus;
 use super::values::{Attributes, Contents, Merged};
+use crate::identity::Name;
 use crate::keys;
 use crate::path::DEPTH_MAX;
 use crate::records::DentryRecord;
@@ -47,6 +47,7 @@ impl Moves {
 pub(super) struct InodePlan {
     pub contents: Option<NewContents>,
     pub attributes: Option<Attributes>,
+    pub modified: Option<i64>,
     pub metadata: Vec<(String, Option<Bytes>)>,
 }
 
@@ -69,7 +70,10 @@ impl NewContents {
 
 impl InodePlan {
     pub(super) fn is_nothing(&self) -> bool {
-        self.contents.is_none() && self.attributes.is_none() && self.metadata.is_empty()
+        self.contents.is_none()
+            && self.attributes.is_none()
+            && self.modified.is_none()
+            && self.metadata.is_empty()
     }
 }
 
@@ -104,6 +108,7 @@ impl Plan {
             let changed = InodePlan {
                 contents: NewContents::of(inode),
                 attributes: inode.attributes.known_before().flatten(),
+                modified: inode.modified,
                 metadata: metadata.chain(purged.cloned()).collect(),
             };
             if !changed.is_nothing() {

@@ -14,10 +14,10 @@ use nexus_kernel::{Durability, Error, Guard, Kind, Op, Result, Revision};
 use nexus_service_api::Action;
 
 use super::busy;
-use super::collect::{DeletedTree, Touched};
 use super::places::{DirectoryLocation, DirectoryPaths};
-use super::rows::before;
+use super::selection::{DeletedTree, Touched};
 use super::visibility::permit_one;
+use crate::identity::before;
 use crate::keys;
 use crate::parts::Parts;
 use crate::path;

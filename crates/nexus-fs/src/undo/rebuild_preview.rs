@@ -8,9 +8,10 @@ use async_trait::async_trait;
 use nexus_kernel::{Kind, Result, Revision};
 use parking_lot::Mutex;
 
-use super::collect::{DeletedTree, Name};
 use super::rebuild::{check_lost, has_left, is_dir, past_inode};
+use super::selection::DeletedTree;
 use crate::cache::{CachedDentry, CachedInode};
+use crate::identity::Name;
 use crate::keys;
 use crate::path::DEPTH_MAX;
 use crate::session::Session;

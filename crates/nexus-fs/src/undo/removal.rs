@@ -5,7 +5,6 @@ use bytes::Bytes;
 use nexus_kernel::{Guard, KeyRange, Result, Revision};
 
 use super::classify::{ClassifiedInode, ForeignWrites};
-use super::collect::Name;
 use super::conflicts::{Cause, LostWork};
 use super::places::{DirectoryPaths, is_dir};
 use super::plan::Moves;
@@ -14,6 +13,7 @@ use super::structure::{Findings, Problem, TreeCheck};
 use super::timeline::{Foreign, Timeline};
 use super::values::{Attributes, Contents};
 use crate::fork::is_forked;
+use crate::identity::Name;
 use crate::keys;
 use crate::records::DentryRecord;
 use crate::view::{Child, next_key};

@@ -1,17 +1,13 @@
-//! Builds the report of an undo, and checks that the caller may make each of its changes.
+//! Lists the changes of a plan, and checks that the caller may make each of them.
 
-use nexus_kernel::{Result, Revision};
+use nexus_kernel::Result;
 use nexus_service_api::Action;
 
-use super::classify::Classified;
-use super::collect::Name;
-use super::conflicts::ConflictPolicy;
 use super::places::{DirectoryPaths, Found};
 use super::plan::{Moves, Plan};
-use super::rows::Rows;
-use super::visibility::{permit_one, readable_path, visible_actors};
-use super::work::{FinalPlan, Work};
-use super::{UndoConflict, UndoEffect, UndoKind, UndoMerged};
+use super::visibility::permit_one;
+use super::{UndoEffect, UndoKind};
+use crate::identity::Name;
 use crate::session::Session;
 use crate::tx::Tx;
 use crate::types::{At, Ino};
@@ -59,7 +55,10 @@ pub(super) async fn steps(tx: &Tx<'_>, plan: &Plan) -> Result<Vec<Step>> {
         };
         let kinds = [
             (UndoKind::RestoreContent, changed.contents.is_some()),
-            (UndoKind::Attributes, changed.attributes.is_some()),
+            (
+                UndoKind::Attributes,
+                changed.attributes.is_some() || changed.modified.is_some(),
+            ),
             (UndoKind::Metadata, !changed.metadata.is_empty()),
         ];
         for (kind, _) in kinds.into_iter().filter(|(_, changes)| *changes) {
@@ -172,134 +171,4 @@ pub(super) async fn permit(session: &Session, tx: &Tx<'_>, steps: &[Step]) -> Re
         }
     }
     Ok(())
-}
-
-/// The conflicts, limited to the details that the caller may see.
-#[derive(Default)]
-pub(super) struct ReportedConflicts {
-    pub conflicts: Vec<UndoConflict>,
-    /// Whether any conflict is not overridden.
-    pub stands: bool,
-    /// Whether any of those remaining conflicts could be overridden.
-    pub can_override: bool,
-}
-
-impl Work<'_> {
-    pub(super) async fn conflicts(
-        &self,
-        session: &Session,
-        tx: &Tx<'_>,
-        rows: &Rows,
-        final_plan: &FinalPlan,
-        choice: &ConflictPolicy,
-    ) -> Result<ReportedConflicts> {
-        let conflicts = &final_plan.conflicts;
-        let revisions = conflicts.values().flatten();
-        let mut revisions: Vec<Revision> = revisions.filter_map(|cause| cause.by).collect();
-        revisions.sort_unstable();
-        revisions.dedup();
-        let actors = visible_actors(session, &revisions).await?;
-        let mut now = DirectoryPaths::now(tx.view());
-        let mut told = ReportedConflicts::default();
-        for (ino, by) in conflicts {
-            let Some(path) = self.path_of_conflict(session, *ino, rows, &mut now).await? else {
-                continue;
-            };
-            for cause in by {
-                let revision = match &cause.by {
-                    Some(by) if !actors.contains_key(by) => tx.view().removal_of(*ino).await?,
-                    by => *by,
-                };
-                let actor = revision.and_then(|by| actors.get(&by).cloned()).flatten();
-                let stands = !choice.overrules(*ino, cause);
-                told.stands |= stands;
-                told.can_override |= stands && cause.can_force;
-                told.conflicts.push(UndoConflict {
-                    path: path.clone(),
-                    revision: revision.filter(|_| actor.is_some()),
-                    actor,
-                    can_force: cause.can_force,
-                    collected: cause.collected,
-                });
-            }
-        }
-        let lost = self.lost(session, &final_plan.plan).await?;
-        told.stands |= !lost.is_empty();
-        told.conflicts.extend(lost);
-        told.conflicts.sort_unstable();
-        told.conflicts.dedup();
-        Ok(told)
-    }
-
-    /// Returns the texts that also have foreign changes, with the lines that both sides changed.
-    pub(super) async fn merged(
-        &self,
-        session: &Session,
-        tx: &Tx<'_>,
-        classified: &Classified,
-    ) -> Result<Vec<UndoMerged>> {
-        let mut now = DirectoryPaths::now(tx.view());
-        let mut told = Vec::new();
-        for (ino, inode) in &classified.inodes {
-            let Some(merged) = &inode.merged else {
-                continue;
-            };
-            let path = readable_path(session, *ino, &mut now).await?;
-            told.extend(path.map(|path| UndoMerged {
-                path,
-                odds: merged.odds.clone(),
-            }));
-        }
-        told.sort_unstable();
-        Ok(told)
-    }
-
-    /// Returns a conflict for each file that cannot be restored with its tree.
-    async fn lost(&self, session: &Session, plan: &Plan) -> Result<Vec<UndoConflict>> {
-        let mut told = Vec::new();
-        for (top, path) in &self.lost {
-            let comes_back = plan.moves.get(top).filter(|moves| !moves.is_removal());
-            if comes_back.is_none() {
-                continue;
-            }
-            let chain = [Ino::ROOT.0, *top];
-            // The inodes of the intermediate directories are not known here.
-            let is_seen = !session.caller.follows_inodes()
-                && session
-                    .caller
-                    .permit(Action::Stat, path, &chain)
-                    .await
-                    .is_ok();
-            let top = self.touched.paths.get(top).filter(|_| !is_seen);
-            told.push(UndoConflict {
-                path: top.unwrap_or(path).clone(),
-                revision: None,
-                actor: None,
-                can_force: false,
-                collected: true,
-            });
-        }
-        Ok(told)
-    }
-
-    /// Returns a file's current path if the caller may see it, and otherwise the path that the
-    /// operations recorded.
-    async fn path_of_conflict(
-        &self,
-        session: &Session,
-        ino: u64,
-        rows: &Rows,
-        now: &mut DirectoryPaths<'_>,
-    ) -> Result<Option<String>> {
-        if let Some(path) = readable_path(session, ino, now).await? {
-            return Ok(Some(path));
-        }
-        let touched = self.touched;
-        if let Some(path) = touched.paths.get(&ino) {
-            return Ok(Some(path.clone()));
-        }
-        let mut names = rows.names.iter();
-        let name = names.find(|(_, timeline)| timeline.inos().contains(&ino));
-        Ok(name.and_then(|(name, _)| touched.name_paths.get(name).cloned()))
-    }
 }

@@ -7,10 +7,12 @@ use bytes::Bytes;
 use nexus_kernel::{Error, KeyRange, Result, Revision, Scan};
 use nexus_service_api::helpers::Scanner;
 
-use super::collect::{Name, Touched};
-use super::timeline::{Known, Span, Timeline};
+use super::limits::too_much;
+use super::selection::{Touched, keep_first};
+use super::timeline::{Known, RETURN, Span, Timeline};
 use super::values::Contents;
 use crate::fork::is_forked;
+use crate::identity::{Name, before};
 use crate::keys;
 use crate::records::{self, DentryRecord, Ended, InodeRecord, unreadable};
 use crate::retention::collected;
@@ -27,32 +29,27 @@ const STATES_MAX: usize = 100_000;
 /// The maximum total size of the states read for one undo, in bytes.
 const BYTES_MAX: usize = 256 << 20;
 
-/// A placeholder revision that belongs to no operation.
-const RETURN: Revision = Revision(u64::MAX - 1);
-
-/// The revision from which each row's history has been read.
-struct HistoryStarts {
-    names: BTreeMap<Name, Revision>,
-    inodes: BTreeMap<u64, Revision>,
-}
-
 /// The past and current values of the touched rows.
 #[derive(Default)]
 pub(super) struct Rows {
     pub names: BTreeMap<Name, Timeline<DentryRecord>>,
     pub inodes: BTreeMap<u64, InodeRows>,
+    /// The stored size of all that has been read.
+    bytes: usize,
 }
 
 pub(super) struct InodeRows {
+    /// The revision from which the history was read.
+    pub first: Revision,
     pub states: Vec<Span<Known<InodeRecord>>>,
     pub timeline: Timeline<Known<InodeRecord>>,
     pub metadata: BTreeMap<String, Timeline<Known<Bytes>>>,
-    /// The states of the files that this file replaced, if they are treated as one file.
+    /// The states of the earlier inodes of a [united](super::files) file, oldest first.
     pub inherited: Vec<(u64, Vec<Span<Known<InodeRecord>>>)>,
     /// The newest version that the inode has had.
     pub newest_version: u64,
     /// The stored size of these rows.
-    bytes: usize,
+    pub bytes: usize,
     /// Whether the operations being undone may have changed more than the inode's names.
     pub more_than_names: bool,
 }
@@ -87,12 +84,9 @@ impl InodeRows {
         now.is_some_and(|record| record.links > 0)
     }
 
-    /// Returns the last name of a file that a foreign write deleted, possibly by replacing it.
-    fn lost_name(&self, ours: impl Fn(Revision) -> bool) -> Option<Name> {
-        let (by, _) = self.timeline.writes.last()?;
-        let (last, _) = self.known().rev().find(|(record, _)| record.links > 0)?;
-        let is_lost = !self.is_there() && !ours(*by) && last.file_kind() == FileKind::File;
-        is_lost.then(|| (last.parent, last.name.clone()))
+    pub(super) fn is_file(&self) -> bool {
+        let last = self.known().next_back();
+        last.is_some_and(|(record, _)| record.file_kind() == FileKind::File)
     }
 
     /// Returns the state in which to revive the inode: its state before our writes, or else the
@@ -134,7 +128,6 @@ impl Rows {
             let timeline = read_name(tx, name, *first).await?;
             let places = (&mut replaced, &mut metadata);
             add_inodes(&timeline, *first, &ours, &mut inodes, places);
-            add_successors(&timeline, *first, &mut inodes);
             rows.names.insert(name.clone(), timeline);
         }
         metadata.extend(&replaced);
@@ -142,68 +135,37 @@ impl Rows {
         let named = named.map(|dentry| dentry.ino);
         let all: Vec<u64> = inodes.keys().copied().chain(named).collect();
         tx.preload(all, []).await?;
-        let mut since = HistoryStarts {
-            names: touched.names.clone(),
-            inodes: BTreeMap::new(),
-        };
-        let mut bytes = 0;
-        while !inodes.is_empty() {
-            tx.preload(inodes.keys().copied(), []).await?;
-            for (ino, first) in &inodes {
-                tx.caller.check_may_continue()?;
-                let more_than_names = touched.values.contains(ino) || replaced.contains(ino);
-                let own = touched.inodes.get(ino).copied();
-                let mut found =
-                    read_inode(tx, *ino, *first, own.filter(|_| more_than_names)).await?;
-                found.more_than_names = more_than_names;
-                let foreign = |(revision, _): &(Revision, _)| !ours(*revision);
-                let of_ours = metadata.contains(ino);
-                if of_ours || found.timeline.writes.iter().any(foreign) {
-                    let own = own.filter(|_| of_ours);
-                    let (metadata, more) = read_metadata(tx.view(), *ino, *first, own).await?;
-                    found.metadata = metadata;
-                    found.bytes += more;
-                }
-                bytes += found.bytes;
-                check_bytes(bytes)?;
-                rows.inodes.insert(*ino, found);
-            }
-            inodes = rows.replacing(tx, inodes, &mut since, &ours).await?;
+        for (ino, first) in inodes {
+            let more_than_names = touched.values.contains(&ino) || replaced.contains(&ino);
+            let has_metadata = |by: Revision| metadata.contains(&ino) || !ours(by);
+            rows.read(tx, touched, (ino, first), more_than_names, has_metadata)
+                .await?;
         }
         Ok(rows)
     }
 
-    /// Returns the files that foreign renames put in place of these files, at names that we did not
-    /// touch.
-    async fn replacing(
+    /// Reads an inode from a revision on, and its metadata if one of its writes may concern that.
+    pub(super) async fn read(
         &mut self,
         tx: &Tx<'_>,
-        inodes: BTreeMap<u64, Revision>,
-        since: &mut HistoryStarts,
-        ours: &impl Fn(Revision) -> bool,
-    ) -> Result<BTreeMap<u64, Revision>> {
-        let mut more = BTreeMap::new();
-        since.inodes.extend(&inodes);
-        for (ino, first) in inodes {
-            let Some(name) = self.inodes[&ino].lost_name(ours) else {
-                continue;
-            };
-            if since.names.get(&name).is_some_and(|since| *since <= first) {
-                continue;
-            }
-            let timeline = read_name(tx, &name, first).await?;
-            add_successors(&timeline, first, &mut more);
-            since.names.insert(name.clone(), first);
-            if timeline.inos().len() > 1 {
-                self.names.insert(name, timeline);
-            }
+        touched: &Touched,
+        (ino, first): (u64, Revision),
+        more_than_names: bool,
+        has_metadata: impl Fn(Revision) -> bool,
+    ) -> Result<()> {
+        tx.caller.check_may_continue()?;
+        let own = touched.inodes.get(&ino).copied();
+        let mut found = read_inode(tx, ino, first, own.filter(|_| more_than_names)).await?;
+        found.more_than_names = more_than_names;
+        if has_metadata(first) || revisions(&found.timeline).any(has_metadata) {
+            let own = own.filter(|_| touched.metadata.contains(&ino));
+            let (metadata, more) = read_metadata(tx.view(), ino, first, own).await?;
+            found.metadata = metadata;
+            found.bytes += more;
         }
-        let is_read = |ino: &u64, first: Revision| {
-            let since = since.inodes.get(ino);
-            since.is_some_and(|since| *since <= first)
-        };
-        more.retain(|ino, first| !is_read(ino, *first));
-        Ok(more)
+        self.bytes += found.bytes;
+        self.bytes -= self.inodes.insert(ino, found).map_or(0, |old| old.bytes);
+        check_bytes(self.bytes)
     }
 
     /// Returns every revision that wrote one of the rows.
@@ -244,30 +206,13 @@ fn add_inodes(
     for (revision, value) in &timeline.writes {
         if ours(*revision) {
             for dentry in before.iter().chain(value) {
-                let known = inodes.entry(dentry.ino).or_insert(first);
-                *known = first.min(*known);
+                keep_first(inodes, dentry.ino, first);
             }
             let old = before.filter(|dentry| value.is_some_and(|new| new.ino != dentry.ino));
             replaced.extend(old.map(|dentry| dentry.ino));
             heirs.extend(value.filter(|_| old.is_some()).map(|new| new.ino));
         }
         before = *value;
-    }
-}
-
-/// Adds the files that have replaced each other at a name, whoever replaced them. To a user who
-/// works with paths they are one file.
-fn add_successors(
-    timeline: &Timeline<DentryRecord>,
-    first: Revision,
-    inodes: &mut BTreeMap<u64, Revision>,
-) {
-    let all = timeline.inos();
-    if all.len() > 1 {
-        for ino in all {
-            let known = inodes.entry(ino).or_insert(first);
-            *known = first.min(*known);
-        }
     }
 }
 
@@ -290,6 +235,7 @@ pub(super) async fn read_name(
     let mut spans: Vec<Span<DentryRecord>> = spans.collect::<Result<_>>()?;
     let now = match tx.stored_name(name) {
         Some(stored) => Some(*stored),
+        None if tx.has_read_name(name) && tx.tree().external().is_none() => None,
         None => tx.view().dentry(name.0, &name.1).await?,
     };
     push_current(&mut spans, now.as_ref().map(live));
@@ -309,6 +255,7 @@ pub(super) async fn read_inode(
     let mut states = divide_holes(ended.spans, own);
     let now = match tx.stored_inode(ino) {
         Some(stored) => Some(stored.clone()),
+        None if tx.has_read_inode(ino) => None,
         None => {
             let inode = tx.view().inode(ino).await?;
             inode.map(|inode| (inode.record.clone(), inode.revision))
@@ -323,6 +270,7 @@ pub(super) async fn read_inode(
     let versions = states.iter().filter_map(|span| span.value.value());
     let newest = versions.map(|record| record.version).max();
     Ok(InodeRows {
+        first,
         timeline: Timeline::new(&states, first),
         newest_version: newest.unwrap_or_default().max(ended.collected_version),
         bytes: ended.bytes,
@@ -368,10 +316,6 @@ fn live<M: Clone>((record, since): &(M, Revision)) -> Span<M> {
         end: None,
         value: record.clone(),
     }
-}
-
-pub(super) fn before(revision: Revision) -> Revision {
-    Revision(revision.0.saturating_sub(1))
 }
 
 /// Past states, and the newest version among those that were collected.
@@ -423,11 +367,7 @@ fn check_bytes(bytes: usize) -> Result<()> {
     if bytes <= BYTES_MAX {
         return Ok(());
     }
-    Err(Error::limit(
-        "the history of these files is too large to examine at once; undo or restore \
-         fewer files",
-    )
-    .with("history_bytes_max", BYTES_MAX))
+    Err(too_much().with("history_bytes_max", BYTES_MAX))
 }
 
 fn check_states(states: usize) -> Result<()> {
@@ -441,7 +381,7 @@ fn check_states(states: usize) -> Result<()> {
 }
 
 /// Reads every custom metadata value that an inode has had since `first`.
-async fn read_metadata(
+pub(super) async fn read_metadata(
     view: View<'_>,
     ino: u64,
     first: Revision,

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use nexus_kernel::{Guard, Result, Revision};
 
 use super::classify::Classified;
-use super::collect::Name;
 use super::conflicts::{Cause, LostWork};
 use super::exclusions::Exclusions;
 use super::places::{DirectoryLocation, DirectoryPaths};
 use super::plan::{Moves, Plan};
 use super::rows::Rows;
+use crate::identity::Name;
 use crate::keys;
 use crate::records::{DentryRecord, InodeRecord};
 use crate::session::Session;
@@ -51,7 +51,7 @@ pub(super) struct TreeCheck<'s, 't> {
     pub hidden: &'s BTreeMap<u64, Revision>,
     /// Inodes whose foreign changes may be discarded.
     pub discarded: &'s BTreeSet<u64>,
-    /// Whether this is a restore, which undoes every change since a point.
+    /// Whether this is a restore that undoes every change since a point.
     pub is_restore: bool,
     pub ours: &'s (dyn Fn(Revision) -> bool + Sync),
 }
@@ -62,6 +62,8 @@ pub(super) struct Findings {
     pub problems: Vec<Problem>,
     /// Directories of ours that are kept because they contain foreign entries.
     pub shared: Vec<u64>,
+    /// The directories that planned names lack.
+    pub missing: Vec<u64>,
     /// Guards that the trees being removed are unchanged since they were examined.
     pub guards: Vec<Guard>,
     /// Whether the individual guards are replaced by one guard that no operation has been committed
@@ -91,6 +93,7 @@ impl TreeCheck<'_, '_> {
         for (name, dentry) in &self.plan.names {
             if let Some(dentry) = dentry {
                 let problem = self.of_name(name, *dentry, &mut after).await?;
+                findings.missing.extend(problem.as_ref().map(|_| name.0));
                 findings.problems.extend(problem);
             }
         }
@@ -182,7 +185,8 @@ impl TreeCheck<'_, '_> {
     /// deleted tree.
     fn was_there(&self, ino: u64) -> bool {
         let rows = self.rows.inodes.get(&ino);
-        let before = rows.and_then(|rows| rows.states.first());
+        let oldest = rows.map(|rows| rows.inherited.first().map_or(&rows.states, |(_, it)| it));
+        let before = oldest.and_then(|states| states.first());
         before.is_some_and(|state| !(self.ours)(state.since))
     }
 

@@ -7,14 +7,13 @@ use nexus_kernel::{Result, Revision};
 
 use super::classify::{Classified, ClassifiedInode, Classifier};
 use super::lines::RevertedText;
-use super::rows::{InodeRows, Rows};
+use super::rows::Rows;
 use super::texts::{Stretch, TextHistory, Texts};
 use super::timeline::{Known, Timeline, WriteStatus};
 use super::values::{Contents, Merged};
 use super::work::Work;
 use crate::etag::Etag;
 use crate::session::Session;
-use crate::types::FileKind;
 
 impl Work<'_> {
     /// Removes our lines from the texts that have later foreign writes, except for files that are
@@ -30,7 +29,7 @@ impl Work<'_> {
         for (ino, inode) in &mut classified.inodes {
             let own = &rows.inodes[ino];
             let is_contested = !inode.contents.conflicts().is_empty();
-            if !is_contested || !is_file(own) || discarded.contains(ino) {
+            if !is_contested || !own.is_file() || discarded.contains(ino) {
                 continue;
             }
             let contents = own.timeline.side(Contents::of);
@@ -74,11 +73,6 @@ impl ClassifiedInode {
         }
         self.merged = Some(merged);
     }
-}
-
-fn is_file(rows: &InodeRows) -> bool {
-    let last = rows.known().next_back();
-    last.is_some_and(|(record, _)| record.file_kind() == FileKind::File)
 }
 
 fn is_of(contents: &Contents, text: &[u8]) -> bool {
@@ -137,7 +131,9 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
         changes: usize,
     ) -> Option<Vec<(usize, Option<Contents>)>> {
         let foreign = |revision| self.others.foreign(revision);
-        let between = timeline.between(&self.ours, foreign).into_iter();
+        let between = timeline
+            .between(&self.ours, foreign, |it| self.others.is_by_program(it))
+            .into_iter();
         let between = between.filter(|(after, _)| *after <= changes);
         let known = between.map(|(after, value)| match value {
             Some(Known::Is(contents)) => Some((after, Some(contents.clone()))),

@@ -148,11 +148,15 @@ impl Texts {
             .collect();
         // A foreign write after one of our changes sorts before our next change.
         all.sort_by_key(|(changes, is_ours, _)| (*changes, *is_ours));
-        for (changes, _, contents) in all {
+        for (changes, is_ours, contents) in all {
             session.caller.check_may_continue()?;
             let Some(text) = self.text(session, contents.as_ref()).await? else {
                 return Ok(None);
             };
+            // A slow program can leave a file empty for longer than a save may take.
+            if text.is_empty() && !is_ours && contents.is_some() {
+                continue;
+            }
             let steps_max = self.steps.min(MERGE_LINE_STEPS_MAX);
             let followed = compute(move || {
                 let steps = steps_to_compare(ages.text(), &text, steps_max)?;

@@ -7,6 +7,11 @@
 
 use nexus_kernel::Revision;
 
+/// A placeholder revision that belongs to no operation.
+pub(super) const RETURN: Revision = Revision(u64::MAX - 1);
+/// A placeholder revision that counts as selected, and is later than every real one.
+pub(super) const IMPLIED: Revision = Revision(u64::MAX - 2);
+
 /// A value of a row, and the range of revisions in which it was current.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Span<V> {
@@ -228,20 +233,24 @@ impl<V: Clone + PartialEq> Timeline<V> {
     }
 
     /// Returns the values that foreign writes produced after our first write, each with the number
-    /// of our [`stretches`](Self::stretches) that preceded it.
+    /// of our [`stretches`](Self::stretches) that preceded it. A stage is left out if another foreign
+    /// write follows it.
     pub(super) fn between(
         &self,
         ours: impl Fn(Revision) -> bool,
         foreign: impl Fn(Revision) -> Foreign,
+        is_stage: impl Fn(Revision) -> bool,
     ) -> Vec<(usize, &Option<V>)> {
         let (mut stretches, mut is_open) = (0, false);
-        let mut between = Vec::new();
+        let (mut between, mut is_after_stage) = (Vec::new(), false);
         for (revision, value) in self.stack(&ours, foreign).entries {
             let is_ours = ours(revision);
             stretches += usize::from(is_ours && !is_open);
             if !is_ours && stretches > 0 {
+                between.pop_if(|_| is_after_stage);
                 between.push((stretches, value));
             }
+            is_after_stage = !is_ours && is_stage(revision);
             is_open = is_ours;
         }
         between
@@ -278,9 +287,13 @@ impl<V: Clone + PartialEq> Timeline<V> {
                 continue;
             }
             match foreign(*revision) {
-                Foreign::Change => stack.push(*revision, value),
-                Foreign::Unlogged => stack.give_back(*revision, value, None),
-                Foreign::Return(about) => stack.give_back(*revision, value, Some(&about)),
+                Foreign::Unlogged if stack.give_back(*revision, value, None) => {}
+                Foreign::Return(about) if stack.give_back(*revision, value, Some(&about)) => {}
+                Foreign::Return(about) => {
+                    stack.cancel(&about, ours);
+                    stack.push(*revision, value);
+                }
+                Foreign::Change | Foreign::Unlogged => stack.push(*revision, value),
             }
         }
         stack
@@ -315,8 +328,13 @@ impl<'t, V: Clone + PartialEq> Stack<'t, V> {
     }
 
     /// Handles a write that may return the row to an earlier value, or reinstate writes that an
-    /// earlier undo popped.
-    fn give_back(&mut self, revision: Revision, value: &'t Option<V>, about: Option<&[Revision]>) {
+    /// earlier undo popped. Returns whether it does.
+    fn give_back(
+        &mut self,
+        revision: Revision,
+        value: &'t Option<V>,
+        about: Option<&[Revision]>,
+    ) -> bool {
         let depth = self.entries.len();
         let undone_cut = self.cuts.iter().rposition(|cut| {
             let meant = about.is_none_or(|about| about.contains(&cut.by));
@@ -326,22 +344,46 @@ impl<'t, V: Clone + PartialEq> Stack<'t, V> {
         if let Some(index) = undone_cut {
             let cut = self.cuts.remove(index);
             self.entries.extend(cut.entries);
-            return;
+            return true;
         }
-        let below = |depth: usize| match depth.checked_sub(1) {
-            Some(index) => self.entries[index].1,
-            None => self.before,
+        let Some(depth) = (0..=depth).rev().find(|depth| self.below(*depth) == value) else {
+            return false;
         };
-        match (0..=depth).rev().find(|depth| below(*depth) == value) {
-            Some(depth) => {
-                let entries = self.entries.split_off(depth);
-                self.cuts.push(Cut {
-                    by: revision,
-                    depth,
-                    entries,
-                });
-            }
-            None => self.push(revision, value),
+        let entries = self.entries.split_off(depth);
+        self.cuts.push(Cut {
+            by: revision,
+            depth,
+            entries,
+        });
+        true
+    }
+
+    fn below(&self, depth: usize) -> &'t Option<V> {
+        depth
+            .checked_sub(1)
+            .map_or(self.before, |it| self.entries[it].1)
+    }
+
+    /// Prepares for an undo that was merged with later writes, and so has a new value. That value stands
+    /// for all foreign writes since the first one that it undid. If it undid an undo, the writes which
+    /// that one popped are in effect again.
+    fn cancel(&mut self, about: &[Revision], ours: impl Fn(Revision) -> bool) {
+        let cut = self
+            .cuts
+            .iter()
+            .rposition(|it| about.contains(&it.by) && it.depth <= self.entries.len());
+        let cut = cut.map(|index| self.cuts.remove(index));
+        let undone = self.entries.iter().position(|(by, _)| about.contains(by));
+        let Some(depth) = cut.as_ref().map(|cut| cut.depth).or(undone) else {
+            return;
+        };
+        let mut since = self.entries.split_off(depth);
+        if let Some(cut) = cut {
+            since.insert(0, (cut.by, self.below(depth)));
+            self.entries.extend(cut.entries);
+        }
+        if since.iter().any(|(by, _)| ours(*by)) {
+            self.entries.extend(since);
         }
     }
 
@@ -353,10 +395,7 @@ impl<'t, V: Clone + PartialEq> Stack<'t, V> {
         else {
             return WriteStatus::Untouched;
         };
-        let before = match index.checked_sub(1) {
-            Some(below) => self.entries[below].1,
-            None => self.before,
-        };
+        let before = self.below(index);
         let others = self.entries[index..].iter().map(|(revision, _)| *revision);
         WriteStatus::Touched {
             first: self.entries[index].0,

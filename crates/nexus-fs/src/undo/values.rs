@@ -20,22 +20,12 @@ pub(super) struct Contents {
     pub external: Option<ExternalRecord>,
 }
 
-/// Ignores the author. An undo makes its caller the author of the content that it restores, and a
-/// later undo must still recognise that content as the earlier one. Also ignores the form in which
-/// the bytes are stored.
+/// Ignores the author and the time. An undo renews both in the content that it restores, and a later
+/// undo must still recognise that content as the earlier one. Also ignores the form in which the bytes
+/// are stored.
 impl PartialEq for Contents {
     fn eq(&self, other: &Self) -> bool {
-        let Self {
-            etag,
-            place: _,
-            inline: _,
-            size,
-            modified,
-            author: _,
-            external,
-        } = self;
-        (etag, size, modified, external)
-            == (&other.etag, &other.size, &other.modified, &other.external)
+        (&self.etag, self.size, &self.external) == (&other.etag, other.size, &other.external)
     }
 }
 

@@ -6,7 +6,7 @@ use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::Action;
 use nexus_service_api::helpers::is_permitted;
 
-use super::collect::RECORDS;
+use super::limits::RECORDS;
 use super::places::DirectoryPaths;
 use crate::resolve::InodeTarget;
 use crate::session::Session;

@@ -292,7 +292,7 @@ async fn an_undo_too_large_for_the_store_says_how_to_go_on() {
     let error = undo(0, 4).await.unwrap_err();
     assert_eq!(error.kind(), Kind::LimitExceeded);
     assert_eq!(error.fact("rows_max"), Some("2000"));
-    assert!(error.message().contains("in smaller ranges"), "{error}");
+    assert!(error.message().contains("allow_job"), "{error}");
     assert_eq!(files.revision().await.unwrap(), revisions[4]);
     undo(3, 4).await.unwrap();
     undo(0, 2).await.unwrap();

@@ -209,6 +209,6 @@ pub(crate) async fn delete(call: &Call<'_>, ask: Delete) -> Result<Answer> {
     let revision = call.files.remove(&path, ask.recursive).await?;
     call.seen.is(&path, None);
     Ok(Answer::Text(format!(
-        "Deleted as revision {revision}; `undo` with operation {revision} restores it."
+        "Deleted as revision {revision}; `undo` with operation {revision} and path {path} restores it."
     )))
 }

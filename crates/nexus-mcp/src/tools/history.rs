@@ -1,8 +1,11 @@
-//! The `history` tool, which shows a file's versions, the diff of one version, or the operations
+//! The `history` tool, which shows a file's saves, the diff of one version, or the operations
 //! below a directory.
 
 use nexus_api::time::format_rfc3339;
-use nexus_api::{At, DiffFiles, ListVersions, ReadLog, Record, Version, VersionAt, ask};
+use nexus_api::{
+    At, DiffFiles, ListDeleted, ListSaves, ListVersions, ReadLog, Record, Save, Version, VersionAt,
+    ask,
+};
 use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::helpers::none_if;
@@ -12,7 +15,7 @@ use serde::Deserialize;
 use super::Call;
 use crate::answer::{Answer, Lines};
 
-/// The default number of versions or operations in a result.
+/// The default number of saves or operations in a result.
 const ENTRIES: usize = 50;
 /// The number of operations in a prompt, and in a result whose limit is 0.
 pub(crate) const OPERATIONS: usize = 100;
@@ -28,7 +31,7 @@ pub(crate) struct History {
     version: Option<u64>,
     /// Only operations in this agent session.
     run: Option<String>,
-    /// The maximum number of versions or operations, newest first.
+    /// The maximum number of saves or operations, newest first.
     limit: Option<usize>,
 }
 
@@ -41,12 +44,34 @@ pub(crate) async fn history(call: &Call<'_>, ask: History) -> Result<Answer> {
     let limit = ask.limit.unwrap_or(ENTRIES);
     // A deleted path still has operations in the log.
     let stat = none_if(Kind::NotFound, call.files.stat(path).await)?;
-    if stat.is_some_and(|stat| !stat.is_dir()) && ask.run.is_none() {
-        return versions(call, path, limit).await;
+    if stat.as_ref().is_some_and(|stat| !stat.is_dir()) && ask.run.is_none() {
+        return saves(call, path, limit).await;
     }
+    let deletion = match stat.is_none() && ask.run.is_none() {
+        true => deletion_note(call, path).await.unwrap_or_default(),
+        false => String::new(),
+    };
     let mut query = newest((path != "/").then(|| path.into()), limit);
     query.session = ask.run;
-    recorded(&call.files, query).await.map(Answer::Text)
+    Ok(Answer::Text(
+        deletion + &recorded(&call.files, query).await?,
+    ))
+}
+
+/// Says who deleted a path. Its own log does not show that if it went with a directory above it.
+async fn deletion_note(call: &Call<'_>, path: &str) -> Option<String> {
+    let page = call
+        .files
+        .call(ask!(ListDeleted { path: path.into() }))
+        .await
+        .ok()?;
+    let found = page.deletions.into_iter().find(|it| it.path == path)?;
+    Some(format!(
+        "[deleted in operation {}: {}, {}]\n",
+        found.revision,
+        format_rfc3339(found.time),
+        found.actor
+    ))
 }
 
 async fn difference(call: &Call<'_>, path: &str, version: u64) -> Result<Answer> {
@@ -92,21 +117,45 @@ fn never_was(error: &Error) -> bool {
     error.kind() == Kind::NotFound && error.fact("oldest_readable").is_none()
 }
 
-async fn versions(call: &Call<'_>, path: &str, limit: usize) -> Result<Answer> {
-    let mut lines = Lines::default();
-    let query = ask!(ListVersions {
+async fn saves(call: &Call<'_>, path: &str, limit: usize) -> Result<Answer> {
+    let query = ask!(ListSaves {
         path: path.into(),
-        limit: Some(limit)
+        limit: Some(u32::try_from(limit.max(1)).unwrap_or(u32::MAX))
     });
-    // `take` is needed because the API treats a limit of 0 as a whole page.
-    for version in call.files.call(query).await?.into_iter().take(limit) {
-        let time = format_rfc3339(version.created);
+    let saves: Vec<Save> = match call.files.call(query).await {
+        // The file is on an older peer.
+        Err(error) if error.kind() == Kind::Unsupported => {
+            let query = ask!(ListVersions {
+                path: path.into(),
+                limit: Some(limit)
+            });
+            call.files
+                .call(query)
+                .await?
+                .into_iter()
+                .map(Save::from)
+                .collect()
+        }
+        saves => saves?,
+    };
+    let (mut lines, mut note) = (Lines::default(), "");
+    for save in saves.into_iter().take(limit) {
+        let name = match (save.version, &save.path) {
+            (Some(version), _) => format!("version {version}"),
+            (None, None) => "save".to_owned(),
+            (None, Some(then)) => {
+                note = "[to read a save without a version, call the operation `read_text` with its \
+                     path, and its revision as `at`]";
+                format!("save of {then}")
+            }
+        };
+        let time = format_rfc3339(save.created);
         lines.add(&format!(
-            "version {}, revision {}: {time}, {}, {} bytes",
-            version.version, version.revision, version.author, version.size
+            "{name}, revision {}: {time}, {}, {} bytes",
+            save.revision, save.author, save.size
         ));
     }
-    Ok(lines.and(""))
+    Ok(lines.and(note))
 }
 
 /// Builds a query for the most recent operations at or below a path.

@@ -1,6 +1,6 @@
 //! The `undo` tool, which reverts one operation or all operations of a session.
 
-use nexus_api::{OnConflict, Undo as UndoChanges, ask};
+use nexus_api::{OnConflict, Undo as UndoChanges, UndoReport, ask};
 use nexus_kernel::{Error, Result};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -15,7 +15,9 @@ pub(crate) struct Undo {
     operation: Option<u64>,
     /// The name of an agent session, to revert all its operations.
     run: Option<String>,
-    /// Only revert changes at or below this path.
+    /// With `run`, only revert the operations of this principal, such as `agent:coder`.
+    actor: Option<String>,
+    /// Only revert changes at or below this path. An operation in a mounted zone needs a path in it.
     path: Option<String>,
     /// Only report what would happen.
     #[serde(default)]
@@ -31,9 +33,15 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
         let message = "give exactly one of `operation` and `run`; `history` shows both";
         return Err(Error::invalid(message));
     }
+    if ask.actor.is_some() && ask.run.is_none() {
+        return Err(Error::invalid(
+            "`actor` selects a part of a session; give `run` too",
+        ));
+    }
     let undo = ask!(UndoChanges {
         operation: ask.operation,
         session: ask.run,
+        actor: ask.actor,
         dry_run: ask.preview,
         path_prefix: call.optional_path(ask.path.as_deref())?,
         on_conflict: match ask.skip_conflicts {
@@ -42,7 +50,8 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
         },
     });
     let report = call.files.call(undo).await?;
-    let mut lines = Lines::default();
+    // What is left comes first, so that a long list of effects cannot crowd it out.
+    let mut lines = left_unchanged(&report);
     for effect in &report.effects {
         let from = effect.from.as_ref().map(|from| format!(" from {from}"));
         let (kind, path) = (effect.kind.as_str(), &effect.path);
@@ -52,18 +61,59 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
         // The client has not seen the file's content after the undo.
         call.seen.is(path, None);
     }
+    Ok(lines.and(&closing_note(&report, ask.preview)))
+}
+
+fn left_unchanged(report: &UndoReport) -> Lines {
+    let mut lines = Lines::default();
     for conflict in &report.conflicts {
         let by = conflict.actor.as_deref().unwrap_or("others");
-        let path = &conflict.path;
-        lines.add(&format!("conflict {path}: {by} changed it since"));
+        let why = match &conflict.message {
+            Some(message) => message.clone(),
+            None if conflict.collected => {
+                "its earlier state is no longer in the history".to_owned()
+            }
+            None => format!("{by} changed it since"),
+        };
+        lines.add(&format!("conflict {}: {why}", conflict.path));
+    }
+    for left in &report.remaining {
+        let path = left.path.as_deref().unwrap_or("elsewhere");
+        lines.add(&format!("remaining {path}: {}", left.message));
     }
     for kept in &report.kept {
         lines.add(&format!("kept {kept}: it contains work by others"));
     }
-    let note = match report.revisions.first() {
-        Some(revision) => format!("[undone as revision {revision}, which can be undone too]"),
-        None if ask.preview => "[preview only; nothing was changed]".to_owned(),
-        None => "[nothing was changed]".to_owned(),
-    };
-    Ok(lines.and(&note))
+    for backup in &report.backups {
+        lines.add(&format!(
+            "backup {backup}: left unchanged, with the undone text"
+        ));
+    }
+    lines
+}
+
+fn closing_note(report: &UndoReport, preview: bool) -> String {
+    if preview {
+        return "[preview only; nothing was changed]".to_owned();
+    }
+    let mounts = report.mounts.iter().map(|it| (&it.path, &it.revisions));
+    let mut notes = Vec::new();
+    for (path, revisions) in mounts.chain([(&report.zone_path, &report.revisions)]) {
+        let how = match path.as_str() {
+            "" | "/" => String::new(),
+            path => format!(", but only with `path` {path}"),
+        };
+        notes.extend(
+            revisions
+                .first()
+                .map(|it| format!("[undone as revision {it}, which can be undone too{how}]")),
+        );
+    }
+    if notes.is_empty() {
+        notes.push("[nothing was changed]".to_owned());
+    }
+    if !report.remaining.is_empty() || !report.conflicts.is_empty() {
+        notes.push("[incomplete: the conflicts and the remaining work were not undone]".to_owned());
+    }
+    notes.join("\n")
 }

@@ -45,7 +45,7 @@ messages! {
     MergeChange = MergeChange { kind, path, old_path, }
     MergeConflict = MergeConflict { kind, path, resolved, }
     MergeReport = MergeResponse {
-        fork, into, base, merged, revision, applied, changes, conflicts,
+        fork, into, base, merged, revision, applied, changes, conflicts, backups,
     }
     Cursor = Cursor { name, owner, position, created = created_ns, moved = moved_ns, }
     CursorPage = CursorPage { cursors, next, }

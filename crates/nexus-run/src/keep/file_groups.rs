@@ -6,14 +6,14 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
+use nexus_text::sqlite::{COMPANIONS, HEADER, LOGS};
+
 use crate::files::real;
 use crate::{file_state, git};
 
-const LOGS: [&str; 2] = ["-wal", "-journal"];
-
 /// Returns the path that identifies the group of `path`. For most files this is `path` itself.
 pub(crate) fn group_of(path: &Path) -> &Path {
-    let mut endings = LOGS.into_iter().chain(["-shm"]);
+    let mut endings = COMPANIONS.into_iter();
     let database =
         endings.find_map(|ending| path.as_os_str().as_bytes().strip_suffix(ending.as_bytes()));
     git::directory_of(path)
@@ -47,5 +47,5 @@ pub(crate) fn is_sqlite(path: &Path) -> bool {
 
 pub(crate) fn has_sqlite_header(mut file: impl Read) -> bool {
     let mut head = [0; 16];
-    file.read_exact(&mut head).is_ok() && head == *b"SQLite format 3\0"
+    file.read_exact(&mut head).is_ok() && head == HEADER
 }

@@ -35,7 +35,7 @@ const FOR_OAUTH_GRANTS: &str = "
     whoami who why list_mounts list_quotas check_space
     stat list usage duplicates mkdir rename copy symlink hard_link edit batch
     metadata set_metadata tags set_tags find search search_status read_text build_context
-    versions rollback log revision sync diff diff_tree lineage undo restore
+    versions rollback log revision sync diff diff_tree lineage undo restore undo_job saves list_deleted
     list_activity review_session last_changes list_conflicts resolve_conflict wait_for_replication
     create_snapshot list_snapshots get_snapshot
     get_workspace list_workspaces fork list_forks merge merge_texts

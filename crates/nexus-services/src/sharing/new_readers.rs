@@ -49,7 +49,7 @@ impl Shares {
             if !new.is_empty() {
                 let new = Vec::from_iter(new).join(", ");
                 warnings.push(format!(
-                    "{new_path} can now be read by {new}; use `nexus undo` to revert this"
+                    "{new_path} can now be read by {new}; use `nexus undo --last` to revert this"
                 ));
             }
         }

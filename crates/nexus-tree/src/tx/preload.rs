@@ -10,6 +10,14 @@ use crate::records::{self, DentryRecord, InodeRecord};
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
+    pub fn has_read_inode(&self, ino: u64) -> bool {
+        self.inodes.contains_key(&ino)
+    }
+
+    pub fn has_read_name(&self, name: &(u64, String)) -> bool {
+        self.dentries.contains_key(name)
+    }
+
     /// Reads inodes and names. The commit is guarded by the state in which each was found.
     pub async fn preload(
         &mut self,

@@ -349,12 +349,13 @@ class AsyncNexus(Operations, AsyncCaller):
     async def _undo_session(self, session: str) -> str:
         try:
             # If the undo belonged to a session, undoing that session would redo the changes.
-            await self.with_options(session=None).undo(session=session)
+            report = await self.with_options(session=None).undo(session=session)
         except errors.NexusError as error:
             if isinstance(error, errors.NotFoundError) and "oldest_readable" not in error.context:
                 return "had nothing to undo"
             return f"could not be undone: {error}"
-        return "was undone"
+        left = "; ".join(f"{it.path}: {it.message}" if it.path else it.message for it in report.remaining)
+        return f"was undone only in part: {left}" if left else "was undone"
 
     async def _send(self, request: Request, body: AsyncBody | None = None, *, streamed: bool = False) -> AsyncResponse:
         if request.method not in ("GET", "HEAD"):

@@ -65,7 +65,7 @@ fn unchecked(url: &str, error: Error) -> Result<Risk> {
                 "The settings of {url} were not checked: a stored /__sys__ hides them, or the \
                  node runs an earlier version."
             ),
-            "nexus mv /__sys__ /__sys__.old",
+            format!("{} mv /__sys__ /__sys__.old", crate::advice::on_node()),
         )),
         _ => Err(error),
     }

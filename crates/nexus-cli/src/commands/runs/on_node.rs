@@ -21,7 +21,7 @@ use nexus_service_api::{Entropy, SystemClock, SystemEntropy};
 use crate::app::App;
 use crate::commands::diff::Diff;
 use crate::commands::workspace;
-use crate::format::printable;
+use crate::format::{printable, shell_word};
 use crate::io::io_error;
 use crate::location::RemotePath;
 use crate::report;
@@ -246,17 +246,19 @@ pub(super) async fn remove(app: &mut App, runs: &Runs, name: &str, fork: &Fork) 
     }
 }
 
-pub(super) fn point_to_log(name: &str) {
+pub(super) fn point_to_log(fork: &Fork, name: &str) {
+    let (url, session) = (shell_word(&fork.url), shell_word(&format!("run:{name}")));
     report::note(&format!(
-        "to see the run's changes on the node, use: nexus log --session run:{name}"
+        "to see the run's changes on the node, use `nexus --url {url} log --session {session}`"
     ));
 }
 
-pub(super) fn point_to_undo() {
-    report::note(
-        "to revert the merge on the node, use `nexus undo` with the revision that `keep` \
-         printed",
-    );
+pub(super) fn point_to_undo(fork: &Fork) {
+    report::note(&format!(
+        "to revert the merge on the node, use `nexus --url {} undo REVISION` with the revision that \
+         `keep` printed",
+        shell_word(&fork.url)
+    ));
 }
 
 /// Refuses a run on a node, for the actions that work on single staged files.

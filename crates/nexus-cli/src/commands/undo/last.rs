@@ -1,15 +1,14 @@
-//! Finds the operation that `undo --last` reverts.
+//! Finds the save or operation that `undo --last` reverts.
 
 use std::collections::HashSet;
 
 use futures::{StreamExt, TryStreamExt};
-use nexus_client::{
-    Client, Durability, Error, Kind, LogQuery, OnConflict, Record, Result, UndoOptions, UndoWhat,
-};
+use nexus_api::{NEEDS_JOB, UNDO_JOB_SESSION, Undo, ask};
+use nexus_client::{Client, Error, Kind, LogQuery, Record, Result};
 
 use crate::app::App;
 use crate::commands::log::changes_files;
-use crate::format::{count, printable};
+use crate::format::{count, printable, shell_word};
 use crate::mounts;
 use crate::report::{Verbosity, verbosity};
 
@@ -18,13 +17,28 @@ const PAGE: u32 = 20;
 /// The largest number of the caller's log records that are examined.
 const RECORDS_MAX: usize = 10_000;
 
-/// Returns the newest of the caller's last operations in the zones at and below `path`, and the path
-/// that leads an undo to its zone.
-pub(super) async fn find(app: &mut App, path: Option<String>) -> Result<(Record, Option<String>)> {
+/// Makes `request` select the caller's last change. Returns how to go on with a job for it, because
+/// repeating `--last` may reach further back.
+pub(super) async fn select(app: &mut App, request: &mut Undo) -> Result<String> {
+    let (record, found) = find(app, request.path_prefix.take()).await?;
+    announce(app, &record)?;
+    let mut words = match &found.session {
+        Some(session) => format!("--session {}", shell_word(session)),
+        None => record.revision.to_string(),
+    };
+    if let Some(path) = &found.path_prefix {
+        words += &format!(" --path {}", shell_word(path));
+    }
+    (request.save, request.operation) = (found.save, found.operation);
+    (request.session, request.path_prefix) = (found.session, found.path_prefix);
+    Ok(format!("run `nexus undo {words}` with your other options"))
+}
+
+/// Returns the newest of the caller's last operations in the zones at and below `path`, and a request
+/// that selects it in its zone.
+async fn find(app: &mut App, path: Option<String>) -> Result<(Record, Undo)> {
     let mounts = mounts::below(&app.client().await?, path.as_deref().unwrap_or("/")).await?;
-    let mut newest = find_in_zone(app, path.clone())
-        .await
-        .map(|record| (record, path));
+    let mut newest = find_in_zone(app, path).await;
     // A composed root has no log of its own.
     let has_none = |error: &Error| {
         matches!(
@@ -36,9 +50,9 @@ pub(super) async fn find(app: &mut App, path: Option<String>) -> Result<(Record,
         return newest;
     }
     for mount in mounts.into_iter().filter(|mount| !mount.read_only) {
-        match (find_in_zone(app, Some(mount.path.clone())).await, &newest) {
-            (Ok(record), Ok((other, _))) if record.time <= other.time => {}
-            (Ok(record), _) => newest = Ok((record, Some(mount.path))),
+        match (find_in_zone(app, Some(mount.path)).await, &newest) {
+            (Ok((record, _)), Ok((other, _))) if record.time <= other.time => {}
+            (Ok(found), _) => newest = Ok(found),
             (Err(error), _) if has_none(&error) => {}
             (Err(error), _) => {
                 return Err(error.with("advice", "name a path outside this mount with --path"));
@@ -49,7 +63,7 @@ pub(super) async fn find(app: &mut App, path: Option<String>) -> Result<(Record,
 }
 
 /// The caller's newest operation that changed files, is not an undo, and has not been undone.
-async fn find_in_zone(app: &mut App, path: Option<String>) -> Result<Record> {
+async fn find_in_zone(app: &mut App, path: Option<String>) -> Result<(Record, Undo)> {
     let client = app.client().await?;
     let caller = client.whoami().await?;
     let actor = format!("{}:{}", caller.kind.as_str(), caller.id);
@@ -71,8 +85,8 @@ async fn find_in_zone(app: &mut App, path: Option<String>) -> Result<Record> {
             targets_of_undos.extend(record.about.iter().map(|revision| revision.0));
         } else if record.changes.iter().any(changes_files) {
             let was_target = targets_of_undos.contains(&record.revision.0);
-            if !is_undone(&client, &record, path.clone(), was_target).await? {
-                return Ok(record);
+            if let Some(undo) = unless_undone(&client, &record, path.clone(), was_target).await? {
+                return Ok((record, undo));
             }
         }
     }
@@ -87,31 +101,47 @@ async fn find_in_zone(app: &mut App, path: Option<String>) -> Result<Record> {
     })
 }
 
+/// Returns a request that selects the record's save, or `None` if that is already undone.
+///
 /// Queries the node with a dry run, because the caller's own log does not show what other users
 /// have undone. The node does not mark an operation that was undone only in part (with `--path`),
 /// so one that `was_target` of an undo also counts as undone if nothing of it is left to revert.
-async fn is_undone(
+async fn unless_undone(
     client: &Client,
     record: &Record,
     path_prefix: Option<String>,
     was_target: bool,
-) -> Result<bool> {
-    let options = UndoOptions {
-        what: UndoWhat::Operation(record.revision),
-        dry_run: true,
-        on_conflict: OnConflict::Abort,
+) -> Result<Option<Undo>> {
+    // The commits of a restore job are one change.
+    let session = record.session.clone().filter(|name| {
+        name.starts_with(UNDO_JOB_SESSION) && record.operation.as_deref() == Some("restore")
+    });
+    let mut undo = ask!(Undo {
+        save: session.is_none().then_some(record.revision.0),
+        session,
         path_prefix,
-        durability: Durability::Sync,
-    };
-    match client.undo_discarding(options, Vec::new()).await {
-        Ok(report) => Ok(was_target && report.effects.is_empty() && report.conflicts.is_empty()),
-        Err(error) if error.kind() == Kind::AlreadyExists => Ok(true),
-        Err(error) => Err(error),
+        dry_run: true,
+    });
+    let mut answer = client.call(undo.clone()).await;
+    // An older node knows no saves. What needs a job is one large operation, which a user can name again.
+    let is_no_save =
+        |error: &Error| error.kind() == Kind::InvalidArgument || error.fact(NEEDS_JOB).is_some();
+    if undo.save.is_some() && answer.as_ref().is_err_and(is_no_save) {
+        undo.operation = undo.save.take();
+        answer = client.call(undo.clone()).await;
     }
+    let is_undone = match answer {
+        Ok(report) => was_target && report.effects.is_empty() && report.conflicts.is_empty(),
+        Err(error) if error.kind() == Kind::AlreadyExists => true,
+        Err(error) if error.kind() == Kind::NotFound && undo.session.is_some() => true,
+        Err(error) if error.fact(NEEDS_JOB).is_some() => false,
+        Err(error) => return Err(error),
+    };
+    Ok((!is_undone).then_some(undo))
 }
 
 /// Prints which operation was chosen. The JSON report has its revision in `operations`.
-pub(super) fn announce(app: &mut App, record: &Record) -> Result<()> {
+fn announce(app: &mut App, record: &Record) -> Result<()> {
     if app.out.is_json() || verbosity() == Verbosity::Quiet {
         return Ok(());
     }

@@ -13,6 +13,7 @@ use super::mounts::show_mounted;
 use super::sites;
 use crate::app::App;
 use crate::commands::sharing::role;
+use crate::format::shell_word;
 use crate::io::read_text;
 use crate::location::RemotePath;
 use crate::report::note;
@@ -222,7 +223,8 @@ impl Share {
             ));
             if let (Some(peer), Some(path)) = (&made.share.holder, &made.share.path) {
                 note(&format!(
-                    "if {peer} has joined before, it can instead run `nexus zones mount NAME:{path} PATH`"
+                    "if {peer} has joined before, it can instead run `nexus zones mount NAME:{} PATH`",
+                    shell_word(path)
                 ));
             }
         }

@@ -8,9 +8,7 @@ use super::contents::Texts;
 use super::in_place::InPlaceAction;
 use super::names::RemovedDirectory;
 use super::new_entry::NewEntry;
-use super::places::{
-    DirectoryRef, Location, TargetDirectories, is_backup, name_in_fork, path_in_target,
-};
+use super::places::{DirectoryRef, Location, TargetDirectories, name_in_fork, path_in_target};
 use super::plan::Plan;
 use super::resolutions::Resolutions;
 use super::sides::Sides;
@@ -278,12 +276,12 @@ impl Planner<'_, '_> {
             Some(ino) => path_in_target(self.tx, self.sides, ino).await?,
             None => None,
         };
-        if let (Some(moved), Some((path, _))) = (&moved, &named)
-            && is_backup(moved, path)
-            && !old.is_dir()
-            && change.kind != TreeChangeKind::Renamed
+        // A move in the fork applies to the backup too, because the fork may have made the same one.
+        let follows_saves = moved.is_none() || change.kind != TreeChangeKind::Renamed;
+        if let Some(ino) = counterpart.filter(|_| follows_saves && old.links == 1)
+            && let Some(saved) = self.saved_in_target(ino, moved.as_deref()).await?
         {
-            return Ok(named);
+            return Ok(Some(saved));
         }
         Ok(moved.zip(counterpart).or(named))
     }

@@ -8,10 +8,10 @@
 use nexus_kernel::{Result, Revision};
 
 use super::history::is_collected;
-use super::places::is_backup;
 use super::sides::Sides;
 use crate::forks::part_of;
 use crate::forks::pins::PastMerge;
+use crate::identity::Identity;
 use crate::path;
 use crate::records::{DentryRecord, unreadable};
 
@@ -214,7 +214,11 @@ impl Sides<'_> {
         if let Some((named, _)) = before.dentry(directory, &merge.name).await? {
             let inode = after.inode(previous).await?;
             let is_untouched = inode.is_some_and(|inode| inode.revision < merge.commit);
-            let was_backup = is_untouched && parent == directory && is_backup(name, &merge.name);
+            let span = [self.part.since, Revision(merge.commit.0 - 1)];
+            let saves = Identity::new(self.session)
+                .successors(previous, span)
+                .await?;
+            let was_backup = is_untouched && saves.last().is_some_and(|it| it.new == named.ino);
             if was_backup || named.ino == previous {
                 (parent, name) = (directory, &merge.name);
             }

@@ -11,7 +11,8 @@ use nexus_kernel::Result;
 
 use super::apply::{Placement, above};
 use super::change::{Planner, TargetEntry};
-use super::places::{Location, is_backup};
+use super::places::Location;
+use super::plan::MovedEntry;
 use super::{MergeChange, MergeChangeKind, MergeConflictKind};
 use crate::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;
@@ -224,10 +225,12 @@ impl Planner<'_, '_> {
                 continue;
             }
             let from = one.ours.path.clone();
-            if is_backup(&to.path(), &from) {
-                let states = (one.old.clone(), one.ours);
-                self.plan.backed_up.insert(from.clone(), states);
-            }
+            let moved = MovedEntry {
+                old: one.old.clone(),
+                ours: one.ours,
+                to: to.path(),
+            };
+            self.plan.moved.insert(from.clone(), moved);
             self.plan.changes.push(MergeChange {
                 kind: MergeChangeKind::Renamed,
                 path: to.path(),

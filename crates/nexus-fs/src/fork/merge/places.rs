@@ -11,14 +11,6 @@ use crate::tx::Tx;
 use crate::types::FileKind;
 use crate::view::View;
 
-/// What Emacs, `sed -i.bak` and `patch -b` append to the name of the file that they replace.
-const BACKUP_SUFFIXES: [&str; 3] = ["~", ".bak", ".orig"];
-
-pub(super) fn is_backup(backup: &str, original: &str) -> bool {
-    let suffix = backup.strip_prefix(original);
-    suffix.is_some_and(|suffix| BACKUP_SUFFIXES.contains(&suffix))
-}
-
 /// A directory of the target, as it is before the merge.
 #[derive(Clone, Debug)]
 pub(super) struct Directory {

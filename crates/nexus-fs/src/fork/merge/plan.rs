@@ -1,6 +1,6 @@
 //! Builds the plan of a merge: the changes to make in the target, and the conflicts.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::{Action, Context};
@@ -47,9 +47,18 @@ pub(super) struct Plan {
     pub decided: HashSet<u64>,
     /// The inode of the fork that each path of the target was matched with.
     pub matched: HashMap<String, u64>,
-    /// The entries that move to a backup name, as they are in the base and in the target, by their
-    /// paths in the target.
-    pub backed_up: HashMap<String, (Stat, TargetEntry)>,
+    /// The entries that the merge moves, by their paths in the target.
+    pub moved: HashMap<String, MovedEntry>,
+    /// The paths of the backups that do not get the changes of the other side.
+    pub backups: BTreeSet<String>,
+}
+
+/// An entry that the merge moves in the target.
+pub(super) struct MovedEntry {
+    /// The entry in the fork's base.
+    pub old: Stat,
+    pub ours: TargetEntry,
+    pub to: String,
 }
 
 impl Plan {
@@ -61,7 +70,8 @@ impl Plan {
         resolutions: &Resolutions<'_>,
         texts: &mut Texts,
     ) -> Result<Self> {
-        let differences = differences(session, sides).await?;
+        let mut differences = differences(session, sides).await?;
+        let count = differences.len();
         let mut planner = Planner {
             tx,
             sides,
@@ -72,7 +82,15 @@ impl Plan {
             texts,
             plan: Self::default(),
         };
+        let databases = planner.take_contested_databases(&mut differences).await?;
         planner.names(&differences).await?;
+        for path in databases {
+            // Only keeping the target resolves this, as for a conflict of names.
+            planner.conflict(MergeConflictKind::Kind, path);
+            if let Some(conflict) = planner.plan.conflicts.last_mut() {
+                conflict.kind = MergeConflictKind::Content;
+            }
+        }
         for change in of_kind(&differences, TreeChangeKind::Added) {
             planner.tx.caller.check_may_continue()?;
             planner.added(change).await?;
@@ -81,11 +99,11 @@ impl Plan {
             planner.tx.caller.check_may_continue()?;
             planner.modified(change).await?;
         }
-        planner.plan.is_idle = differences.is_empty();
+        planner.plan.is_idle = count == 0;
         let Planner { tx, plan, .. } = planner;
         if sides.is_partial {
             let system = Session::new(&session.zone, Context::system());
-            if self::differences(&system, sides).await?.len() != differences.len() {
+            if self::differences(&system, sides).await?.len() != count {
                 return Err(reaches_hidden(sides));
             }
             plan.check_visible(tx, sides).await?;
@@ -97,6 +115,7 @@ impl Plan {
     /// the merge.
     async fn check_visible(&self, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<()> {
         let mut paths: Vec<&String> = self.conflicts.iter().map(|one| &one.path).collect();
+        paths.extend(&self.backups);
         for change in &self.changes {
             paths.push(&change.path);
             paths.extend(&change.old_path);
@@ -195,7 +214,8 @@ async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeCha
         .diff_directory(place, fork, revisions, options)
         .await?;
     if diff.changes.len() <= MERGE_CHANGES_MAX {
-        return without_run_forks(session, sides, diff.changes).await;
+        let changes = without_run_forks(session, sides, diff.changes).await?;
+        return sides.pair_saves(changes).await;
     }
     Err(
         Error::limit("the fork has too many changes to merge in one commit")

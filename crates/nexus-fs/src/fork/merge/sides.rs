@@ -9,6 +9,7 @@ use super::history::{MergeHistory, Outcome};
 use crate::forks::{Part, part_of};
 use crate::log::MERGE;
 use crate::resolve::ResolvedPath;
+use crate::session::Session;
 use crate::steps::not_a_directory;
 use crate::tx::Tx;
 use crate::types::FileKind;
@@ -25,6 +26,7 @@ pub(super) struct Target {
 }
 
 pub(super) struct Sides<'a> {
+    pub session: &'a Session,
     pub part: Arc<Part>,
     pub fork_path: String,
     /// The inodes along the fork's path.
@@ -40,7 +42,12 @@ pub(super) struct Sides<'a> {
 }
 
 impl<'a> Sides<'a> {
-    pub(super) async fn find(tx: &mut Tx<'a>, fork: &str, into: Option<&str>) -> Result<Self> {
+    pub(super) async fn find(
+        session: &'a Session,
+        tx: &mut Tx<'a>,
+        fork: &str,
+        into: Option<&str>,
+    ) -> Result<Self> {
         let place = tx.resolve(fork, true).await?;
         tx.permit(Action::Read, &place).await?;
         let reads_all = tx.permit_below(Action::Read, &place).await;
@@ -56,6 +63,7 @@ impl<'a> Sides<'a> {
         };
         let view = tx.view();
         Ok(Self {
+            session,
             fork_chain: place.chain.to_vec(),
             fork_path: place.path.into_owned(),
             history: MergeHistory::read(view, &part, target.ino).await?,

@@ -31,13 +31,16 @@ async fn replacing_one_hard_link_leaves_the_others() {
 
 #[tokio::test]
 async fn a_save_with_a_backup_is_merged_with_an_edit_on_the_other_side() {
-    for backup in ["a~", "a.bak", "a.orig"] {
+    for backup in ["a~", "a.bak", "a.orig", "old-a"] {
         let save = &[Rename("a", backup), Write("a", "A\n2\n3\n")][..];
         let edit = &[Write("a", "1\n2\nC\n")][..];
         for (theirs, ours) in [(save, edit), (edit, save)] {
             let (_zone, files) = fresh().await;
             diverged(&files, theirs, ours).await;
-            assert!(merge(&files, MergeStrategy::Report).await.applied);
+            assert_eq!(
+                merge(&files, MergeStrategy::Report).await.backups,
+                [format!("/t/{backup}")]
+            );
             assert_eq!(text(&files, "/t/a").await, "A\n2\nC\n", "{theirs:?}");
         }
     }
@@ -45,16 +48,35 @@ async fn a_save_with_a_backup_is_merged_with_an_edit_on_the_other_side() {
 
 #[tokio::test]
 async fn a_save_with_a_backup_conflicts_with_an_edit_of_the_same_line() {
-    for (strategy, expected) in [(MergeStrategy::Ours, "B\n"), (MergeStrategy::Theirs, "A\n")] {
+    for (strategy, expected) in [
+        (MergeStrategy::Ours, "B\n2\n3\n"),
+        (MergeStrategy::Theirs, "A\n2\n3\n"),
+    ] {
         let (_zone, files) = fresh().await;
         diverged(
             &files,
-            &[Rename("a", "a~"), Write("a", "A\n")],
-            &[Write("a", "B\n")],
+            &[Rename("a", "a~"), Write("a", "A\n2\n3\n")],
+            &[Write("a", "B\n2\n3\n")],
         )
         .await;
         let report = merge(&files, strategy).await;
         assert_eq!(report.conflicts[0].kind, MergeConflictKind::Content);
         assert_eq!(text(&files, "/t/a").await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_was_moved_and_saved_is_merged_with_an_edit_on_the_other_side() {
+    let save = &[
+        Rename("a", "moved"),
+        Remove("moved"),
+        Write("moved", "A\n2\n3\n"),
+    ][..];
+    let edit = &[Write("a", "1\n2\nC\n")][..];
+    for (theirs, ours) in [(save, edit), (edit, save)] {
+        let (_zone, files) = fresh().await;
+        diverged(&files, theirs, ours).await;
+        assert!(merge(&files, MergeStrategy::Report).await.applied);
+        assert_eq!(text(&files, "/t/moved").await, "A\n2\nC\n", "{theirs:?}");
     }
 }

@@ -178,7 +178,6 @@ pub(crate) struct Entry {
     pub mode: u32,
     pub owner: String,
     pub links: u32,
-    pub modified: Option<i64>,
     pub metadata: Vec<(String, Bytes)>,
     pub tags: Vec<String>,
 }
@@ -216,7 +215,6 @@ pub(crate) async fn everything(files: &Session) -> Vec<Entry> {
             mode: stat.mode,
             owner: stat.owner,
             links: stat.links,
-            modified: is_file.then_some(stat.modified.0),
             metadata,
             tags,
             path,

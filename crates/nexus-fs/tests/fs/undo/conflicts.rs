@@ -76,6 +76,7 @@ async fn files_with_conflicts_are_skipped_or_overruled() {
             actor: Some("system:system".to_owned()),
             can_force: true,
             collected: false,
+            message: None,
         };
         assert_eq!(report.conflicts, [told]);
         assert_eq!(text(&world.others, "/a").await, a);
@@ -310,6 +311,7 @@ async fn a_directory_does_not_get_below_itself() {
         actor: Some("system:system".to_owned()),
         can_force: false,
         collected: false,
+        message: None,
     };
     assert_eq!(report.conflicts, [told]);
     assert!(report.effects.is_empty());

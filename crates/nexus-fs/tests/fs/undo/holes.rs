@@ -52,6 +52,7 @@ fn collected(path: &str) -> UndoConflict {
         actor: None,
         can_force: false,
         collected: true,
+        message: None,
     }
 }
 

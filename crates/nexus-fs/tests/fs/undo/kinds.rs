@@ -148,12 +148,9 @@ async fn attributes_and_metadata_become_what_they_were() {
         set.await.unwrap();
     });
     let kinds: Vec<UndoKind> = effects.iter().map(|effect| effect.kind).collect();
-    let all = [
-        UndoKind::RestoreContent,
-        UndoKind::Attributes,
-        UndoKind::Metadata,
-    ];
-    assert_eq!(kinds, all);
+    assert_eq!(kinds, [UndoKind::Attributes, UndoKind::Metadata]);
+    let stat = world.others.stat(&effects[0].path, At::Latest).await;
+    assert_ne!(stat.unwrap().modified, Timestamp(1));
 }
 
 #[tokio::test]

@@ -105,9 +105,10 @@ async fn some_paths_of_a_directory_are_restored() {
     let world = World::new().await;
     let point = before(&world).await;
     after(&world).await;
-    let report = world.restore_some(point, &["d", "/w/gone/x"]).await;
-    refused(report, Kind::Conflict);
-    world.restore_some(point, &["d", "/w/gone"]).await.unwrap();
+    world
+        .restore_some(point, &["d", "/w/gone/x"])
+        .await
+        .unwrap();
     assert_eq!(text(&world.ours, "/w/d/b").await, "2");
     assert_eq!(text(&world.ours, "/w/d/e/c").await, "3");
     assert_eq!(text(&world.ours, "/w/gone/x/y").await, "4");

@@ -418,10 +418,6 @@ async fn what_others_wrote_again_after_us_is_theirs() {
     put(&world.ours, "/line", "host\nport = 90\n").await;
     put(&world.others, "/line", "host\nport = 80\n").await;
     put(&world.others, "/line", "host\nport = 90\n").await;
-    put(&world.others, "/made", "old").await;
-    put(&world.ours, "/made", "yes").await;
-    remove(&world.others, "/made").await;
-    put(&world.others, "/made", "yes").await;
     put(&world.ours, "/turned", "draft").await;
     put(&world.others, "/turned", "final").await;
     put(&world.others, "/turned", "draft").await;
