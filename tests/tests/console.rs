@@ -26,6 +26,11 @@ fn sessions_are_reviewed_and_undone() {
 }
 
 #[test]
+fn deleted_files_come_back_and_an_undo_shows_what_it_leaves() {
+    run(&mut script("undo"));
+}
+
+#[test]
 fn files_are_found_edited_and_transferred_and_no_text_is_lost() {
     run(&mut script("files"));
 }

@@ -152,6 +152,8 @@ export const VIEWS = [
   ["table", "files/finance/sales.csv", /^48160$/],
   ["edit", "edit/shop/src/payments/retry.py", "TimeoutError"],
   ["history", "files/shop?at=now", "revision"],
+  ["saves", "files/shop/src/payments/charge.py?at=now", /^Show$/],
+  ["deleted", "deleted/shop", "legacy.py"],
   ["compare", "compare/shop?from=release-1.4", "three"],
   ["snapshots", "snapshots", "Before the agents began"],
   ["merge", "merge/shop-dollars", "1 to resolve"],

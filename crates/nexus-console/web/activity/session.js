@@ -74,7 +74,8 @@ export function SessionPage({ path, query: { name: session, actor, from, to } })
     const folders = new Set(selection.wholeFolders.filter((it) => isWithin(it, path)));
     const paths = [...folders, ...selection.paths].filter((it) => !folders.has(parentOf(it)));
     const expected = loaded.data?.files.filter((it) => !paths.length || selection.chosen.has(it.path));
-    askToUndo({ ...work, path_prefix: path, paths }, { expected, onDone: selection.clear });
+    const actors = loaded.data && [loaded.data.summary.actor, ...loaded.data.summary.other_actors];
+    askToUndo({ ...work, path_prefix: path, paths }, { expected, actors, onDone: selection.clear });
   };
   return show(loaded, ({ summary, files, warnings }) => [
     pageHead(

@@ -7,6 +7,7 @@ import { canWrite, home, identity } from "../lib/login.js";
 import { nameOf } from "../lib/paths.js";
 import { href } from "../lib/router.js";
 import { mayBeEditable, Preview } from "../preview/preview.js";
+import { Saves } from "../time/saves.js";
 import { Slider } from "../time/slider.js";
 import { button, fileLink, pageHead, tabs } from "../ui/parts.js";
 import { empty, show } from "../ui/states.js";
@@ -68,8 +69,10 @@ export function FilesPage({ path, query }) {
           ["Current", href("files", path), !query.at],
           ["History", href("files", path, { at: "now" }), !!query.at],
           ["Sessions", href("", "", { path }), false],
+          ["Deleted", href("deleted", path), false],
         ]),
         query.at && h(Slider, { path, at, isFolder }),
+        query.at && stat.data?.kind === "file" && h(Saves, { path }),
         isKind(stat.error, "not_found")
           ? missing()
           : show(stat, (stat) =>

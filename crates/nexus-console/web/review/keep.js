@@ -8,7 +8,7 @@ import { ask, dialogForm, openDialog, report } from "../ui/overlays.js";
 import { badge, choices } from "../ui/parts.js";
 import { notice, show } from "../ui/states.js";
 import { h, useState } from "../vendor/core.js";
-import { pathList } from "./undo.js";
+import { pathList } from "./leftovers.js";
 
 /** @typedef {{name: string, version: string, folder: string, running: boolean, files: import("./change-tree.js").Change[], commits: string[], notes: string[]}} Run */
 /** @typedef {{files: number, conflicts: {path: string, reason: string}[], lines: {mark: string, path: string, files: number}[], notes: string[]}} Outcome */

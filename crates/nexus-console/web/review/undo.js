@@ -2,17 +2,24 @@
 
 import { post } from "../lib/api.js";
 import { el } from "../lib/dom.js";
-import { actorName, count } from "../lib/format.js";
+import { count } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
 import { foldersAbove, parentOf } from "../lib/paths.js";
-import { LongList } from "../ui/long-list.js";
-import { act, dialogForm, openDialog, report } from "../ui/overlays.js";
-import { badge, button, choices, name } from "../ui/parts.js";
+import { dialogForm, openDialog } from "../ui/overlays.js";
+import { badge, choices } from "../ui/parts.js";
 import { empty, notice, show } from "../ui/states.js";
 import { h, useRef, useState } from "../vendor/core.js";
+import { leftovers, pathList } from "./leftovers.js";
+import { follow } from "./outcome.js";
+import { awaitJobs, partsOf } from "./undo-jobs.js";
 
 /** @import {Change} from "./change-tree.js" */
-/** @typedef {{expected?: Change[], onDone?: () => void}} UndoOptions `expected` has the files that the person means. */
+/**
+ * @typedef {object} UndoOptions
+ * @property {Change[]} [expected] The files that the person means.
+ * @property {string[]} [actors] Everybody who worked in the session.
+ * @property {() => void} [onDone]
+ */
 
 const CHOICES = {
   skip: "Leave them as they are",
@@ -29,49 +36,29 @@ const EFFECTS = {
   unknown: "Change",
 };
 
+/** @param {Api["UndoReport"]} outcome */
+const hasJob = (outcome) => partsOf(outcome).some((it) => it.job);
+
 /**
  * A folder is not counted in addition to its entries.
  * @param {Api["UndoReport"]} outcome
  */
-function filesOf({ effects }) {
+function filesOf(outcome) {
+  if (hasJob(outcome)) return "all files";
+  const { effects } = outcome;
   const paths = new Set(effects.map((it) => it.path));
   for (const { path } of effects) paths.delete(parentOf(path));
   return count(paths.size, "file");
 }
 
-/** @type {(label: string, rows: [path: string, remark: View][]) => View} */
-export const pathList = (label, rows) =>
-  rows.length > 0 &&
-  el(
-    "div.card.path-list",
-    h(LongList, {
-      label,
-      length: rows.length,
-      rowHeight: 32,
-      row: (index) => [el("span.name.tail", name(rows[index][0])), rows[index][1]],
-    }),
-  );
-
 /** @param {Api["UndoReport"]} outcome */
-function preview({ conflicts, effects, merged, kept }) {
+function preview(outcome) {
+  const { effects, merged } = outcome;
   const mergedPaths = new Map(
     merged.map((it) => [it.path, it.odds.length ? "Merge, except conflicting lines" : "Merge, keeping later edits"]),
   );
-  /** @param {Api["UndoConflict"]} conflict */
-  const cause = ({ collected, actor }) =>
-    collected ? "Earlier state has expired" : `Changed by ${actorName(actor ?? "somebody else")}`;
   return [
-    conflicts.length > 0 && notice("warn", `${count(conflicts.length, "file")} cannot simply be taken back.`),
-    pathList(
-      "Conflicts",
-      conflicts.map((it) => [it.path, badge(cause(it), "warn")]),
-    ),
-    pathList(
-      "Work of others",
-      kept
-        .filter((path) => !conflicts.some((it) => it.path === path))
-        .map((path) => [path, badge("Stays, as the work of others", "info")]),
-    ),
+    leftovers(outcome),
     pathList(
       "Effects",
       effects.map((it) => [
@@ -79,17 +66,9 @@ function preview({ conflicts, effects, merged, kept }) {
         badge(mergedPaths.get(it.path) ?? EFFECTS[it.kind], it.kind === "remove" ? "bad" : "plain"),
       ]),
     ),
+    hasJob(outcome) && notice("info", "This change is large, so only its first files are listed."),
     !effects.length && empty("Check", "Nothing would change"),
   ];
-}
-
-/**
- * Reports a change, with a button that reverts it. `path` leads to the zone of the revisions.
- * @type {(text: string, revisions: number[], path?: string) => void}
- */
-export function reportRevertible(text, revisions, path) {
-  const revert = () => act(() => post("undo", { operation: revisions[0], path_prefix: path }), "Reverted.");
-  report(text, revisions.length === 1 && button("Revert", revert));
 }
 
 /**
@@ -106,8 +85,12 @@ async function checkUnchanged(shown, plan) {
 }
 
 /** @type {(expected: Change[], plan: Api["UndoReport"]) => View} */
-function omissions(expected, { effects, conflicts, kept }) {
-  const named = new Set([...effects.flatMap((it) => [it.path, it.from]), ...conflicts.map((it) => it.path), ...kept]);
+function omissions(expected, { effects, conflicts, remaining, kept }) {
+  const named = new Set([
+    ...effects.flatMap((it) => [it.path, it.from]),
+    ...[...conflicts, ...remaining].map((it) => it.path),
+    ...kept,
+  ]);
   const left = expected.filter(
     (it) => ![it.path, it.old_path ?? it.path, ...foldersAbove([it])].some((path) => named.has(path)),
   );
@@ -124,30 +107,24 @@ function omissions(expected, { effects, conflicts, kept }) {
 function UndoPreview({ request, expected = [], onDone }) {
   const [choice, setChoice] = useState(/** @type {keyof CHOICES} */ ("skip"));
   const theirs = useRef(/** @type {string[]} */ ([])).current;
-  const undo = (dry_run = true, on_conflict = choice) =>
-    post("undo", {
-      ...request,
-      dry_run,
-      ...(on_conflict === "discard" ? { on_conflict: "force", discard: theirs } : { on_conflict }),
-    });
+  /** @type {(chosen: keyof CHOICES) => Pick<Api["Undo"], "on_conflict" | "discard">} */
+  const optionsFor = (chosen) =>
+    chosen === "discard" ? { on_conflict: "force", discard: theirs } : { on_conflict: chosen };
+  const undo = (dry_run = true, chosen = choice) =>
+    post("undo", { ...request, ...optionsFor(chosen), dry_run, allow_job: true });
+  const plan = (chosen = choice) => undo(true, chosen).then(awaitJobs);
   const planned = useLoad(
     async () => {
-      if (choice === "discard") theirs.splice(0, theirs.length, ...(await undo(true, "force")).kept);
-      return undo();
+      if (choice === "discard") theirs.splice(0, theirs.length, ...(await plan("force")).kept);
+      return plan();
     },
     [choice],
     { once: true },
   );
   const action = async () => {
-    await checkUnchanged(planned, undo);
-    const done = await undo(false);
-    const skipped =
-      choice === "skip" && done.conflicts.length ? ` Left ${count(done.conflicts.length, "file")} with conflicts.` : "";
-    reportRevertible(
-      `Took back the changes to ${filesOf(done)}.${skipped}`,
-      done.mounts?.length ? [] : done.revisions,
-      request.path_prefix ?? undefined,
-    );
+    await checkUnchanged(planned, plan);
+    const started = await undo(false);
+    follow(started, `Took back the changes to ${filesOf(started)}.`, optionsFor(choice));
     onDone?.();
   };
   const isContested =
@@ -168,6 +145,24 @@ function UndoPreview({ request, expected = [], onDone }) {
   ];
 }
 
+/**
+ * Mounts at the same path have the same session name, although their work is unrelated.
+ * @param {{request: Api["Undo"]} & UndoOptions} props
+ */
+function ActorChoice({ request, actors = [], expected, onDone }) {
+  const [actor, setActor] = useState(/** @type {string | undefined} */ (undefined));
+  if (actors.length < 2 || !request.session?.startsWith("mount:")) return h(UndoPreview, { request, expected, onDone });
+  return [
+    choices(
+      "Several mounts share this session. Whose changes do you mean?",
+      Object.fromEntries(actors.map((it) => [it, it])),
+      actor,
+      setActor,
+    ),
+    actor && h(UndoPreview, { key: actor, request: { ...request, actor }, onDone }),
+  ];
+}
+
 /** @type {(request: Api["Undo"], options?: UndoOptions) => void} */
 export const askToUndo = (request, options) =>
   openDialog(
@@ -176,17 +171,17 @@ export const askToUndo = (request, options) =>
       "p.muted",
       "A folder in this list stands for everything in it. The undo is a new change, which you can undo in turn.",
     ),
-    h(UndoPreview, { request, ...options }),
+    h(ActorChoice, { request, ...options }),
   );
 
 /** @param {Api["Restore"]} request */
 function RestorePreview(request) {
-  const plan = () => post("restore", { ...request, dry_run: true });
+  const plan = () => post("restore", { ...request, dry_run: true }).then(awaitJobs);
   const planned = useLoad(plan, [], { once: true });
   const action = async () => {
     await checkUnchanged(planned, plan);
-    const done = await post("restore", request);
-    reportRevertible(`Restored ${filesOf(done)}.`, done.revisions, request.path);
+    const started = await post("restore", request);
+    follow(started, `Restored ${filesOf(started)}.`);
   };
   return show(planned, (plan) => [
     preview(plan),
@@ -197,10 +192,13 @@ function RestorePreview(request) {
 /** @param {Api["Restore"]} request */
 export const askToRestore = (request) =>
   openDialog(
-    "Restore the earlier state?",
+    request.only_deleted ? "Restore what was deleted?" : "Restore the earlier state?",
     el(
       "p.muted",
-      "This takes back everybody's later changes. They stay in the history. A folder in this list stands for everything in it.",
+      request.only_deleted
+        ? "Files that exist now stay as they are."
+        : "This takes back everybody's later changes. They stay in the history.",
+      " A folder in this list stands for everything in it.",
     ),
-    h(RestorePreview, request),
+    h(RestorePreview, { ...request, allow_job: true }),
   );

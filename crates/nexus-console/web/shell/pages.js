@@ -26,6 +26,7 @@ export const PAGES = [
     view: lazy(async () => (await import("../files/files.js")).FilesPage),
   },
   { id: "edit", under: "files", view: lazy(async () => (await import("../files/edit.js")).EditPage) },
+  { id: "deleted", under: "files", view: lazy(async () => (await import("../time/deleted.js")).DeletedPage) },
   { id: "compare", under: "files", view: lazy(async () => (await import("../time/compare.js")).ComparePage) },
   {
     id: "snapshots",

@@ -9,9 +9,10 @@ import { go, href } from "../lib/router.js";
 import { Code } from "../preview/code.js";
 import { readText, TEXT_BYTES_MAX } from "../preview/content.js";
 import { conflictsIn, resolver } from "../review/conflicts.js";
+import { backupList } from "../review/leftovers.js";
 import { loadDiff } from "../review/node-diff.js";
+import { reportRevertible } from "../review/outcome.js";
 import { review } from "../review/review.js";
-import { reportRevertible } from "../review/undo.js";
 import { closeDialog, openDialog } from "../ui/overlays.js";
 import { badge, button, card, name, pageHead } from "../ui/parts.js";
 import { problem, show } from "../ui/states.js";
@@ -155,6 +156,15 @@ function changesOf(plan) {
   });
 }
 
+/** @type {(fork: string, done: Api["MergeReport"]) => void} */
+function finish(fork, { applied, into, changes, revision, backups }) {
+  if (!applied) throw new Error("there are new conflicts, so nothing was merged; resolve them too");
+  choicesByFork.delete(fork);
+  go(href("files", into));
+  const left = backups.length ? ` Left ${count(backups.length, "backup")} unchanged.` : "";
+  reportRevertible(`Merged ${count(changes.length, "change")}.${left}`, revision ? [revision] : [], into);
+}
+
 /** @param {PageProps} props */
 export function MergePage({ path: fork }) {
   const planned = useLoad(() => post("merge", { fork, dry_run: true }), [fork], { once: true });
@@ -169,18 +179,8 @@ export function MergePage({ path: fork }) {
   return show(planned, (plan) => {
     const paths = [...new Set(plan.conflicts.map((it) => it.path))];
     const open = paths.filter((path) => !isSettled(choices.get(path))).length;
-    const merge = async () => {
-      const chosen = paths.flatMap((path) => choices.get(path) ?? []);
-      const done = await mergeAsSeen(plan, chosen).finally(planned.reload);
-      if (!done.applied) throw new Error("there are new conflicts, so nothing was merged; resolve them too");
-      choicesByFork.delete(fork);
-      go(href("files", done.into));
-      reportRevertible(
-        `Merged ${count(done.changes.length, "change")}.`,
-        done.revision ? [done.revision] : [],
-        done.into,
-      );
-    };
+    const chosen = paths.flatMap((path) => choices.get(path) ?? []);
+    const merge = async () => finish(fork, await mergeAsSeen(plan, chosen).finally(planned.reload));
     /** @type {(path: string, take: Resolution["take"], label: string) => View} */
     const option = (path, take, label) =>
       el(
@@ -229,6 +229,7 @@ export function MergePage({ path: fork }) {
           }),
           open ? badge(`${open} to resolve`, "warn") : badge("All resolved", "good"),
         ),
+      backupList(plan.backups, "These backups were made when a file was saved. The merge leaves them unchanged."),
       changesOf(plan),
     ];
   });

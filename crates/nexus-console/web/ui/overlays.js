@@ -30,6 +30,12 @@ export function report(text, ...actions) {
 }
 
 /**
+ * Shows a message until it is dismissed or replaced.
+ * @type {(tone: import("./parts.js").Tone, text: View, ...actions: View[]) => void}
+ */
+export const announce = (tone, text, ...actions) => message.set(notice(tone, text, actions, dismiss()));
+
+/**
  * Runs an action that needs no dialog, and reports its outcome.
  * @type {(action: () => Promise<unknown>, done?: string) => Promise<void>}
  */
