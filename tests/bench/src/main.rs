@@ -52,7 +52,7 @@ struct Args {
     /// cluster-snapshot, database, knowledge, automation, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Files in the groups `scale`, `history`, `start`, `diff`, `knowledge` and `run`; also the number of `revocations`.
+    /// Files in the groups `scale`, `history`, `start`, `diff`, `undo`, `knowledge` and `run`; also the number of `revocations`.
     #[arg(long, default_value_t = 1_000_000)]
     files: usize,
     /// MiB in the groups `stream`, `stores` and `federation`, and in that row of the group `mount`.
@@ -172,7 +172,7 @@ async fn measure(args: &Args, report: &mut Report) -> Result<()> {
         diff::run(report, args.files).await?;
     }
     if wanted("undo") {
-        undo::run(report).await?;
+        undo::run(report, args.files).await?;
     }
     if wanted("fork") {
         fork::run(report).await?;
