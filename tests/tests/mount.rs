@@ -14,6 +14,7 @@ mod suites;
 mod system_files;
 mod together;
 mod trouble;
+mod undo;
 mod work;
 mod workflow_links;
 mod zones;

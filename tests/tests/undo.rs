@@ -3,6 +3,11 @@
 use nexus_tests::{Cli, Home, http::Http};
 use serde_json::{Value, json};
 
+mod complete;
+mod deleted;
+mod large;
+pub(crate) mod team;
+
 fn write_as(http: &Http, session: &str, path: &str, content: &str) -> u64 {
     let target = nexus_tests::http::file(path);
     let written = http.request("PUT", &format!("{target}?parents=true"));

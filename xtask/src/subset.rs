@@ -31,6 +31,7 @@ const WIDE: &[&str] = &[
     "every_answer_is_true_while",
     "far_away::what_is_acknowledged",
     "mount::work::git::",
+    "mount::undo::stories::",
     "a_tree_goes_there_and_back",
     "a_large_directory_is_listed_whole",
     "killed_at_every_commit",

@@ -33,6 +33,7 @@ pub(crate) const FOR_PROGRAMS: &[Tool] = &[
     STRACE,
     Tool::Package("iproute2", "command -v ip"),
     Tool::Package("ripgrep", "command -v rg"),
+    Tool::Package("vim", "command -v vim"),
 ];
 
 pub(crate) const FOR_CLUSTERS: &[Tool] = &[E2FSPROGS, PGVECTOR, POSTGRES, REDIS, STRACE];
