@@ -350,12 +350,13 @@ class Nexus(Operations, Caller):
     def _undo_session(self, session: str) -> str:
         try:
             # If the undo belonged to a session, undoing that session would redo the changes.
-            self.with_options(session=None).undo(session=session)
+            report = self.with_options(session=None).undo(session=session)
         except errors.NexusError as error:
             if isinstance(error, errors.NotFoundError) and "oldest_readable" not in error.context:
                 return "had nothing to undo"
             return f"could not be undone: {error}"
-        return "was undone"
+        left = "; ".join(f"{it.path}: {it.message}" if it.path else it.message for it in report.remaining)
+        return f"was undone only in part: {left}" if left else "was undone"
 
     def _send(self, request: Request, body: Body | None = None, *, streamed: bool = False) -> Response:
         if request.method not in ("GET", "HEAD"):

@@ -201,6 +201,21 @@ class CurrentRevision(Model):
     """A response that contains only a revision."""
     revision: int
 
+class Deletion(Model):
+    """A deleted file or directory. To bring it back, restore `path` at `before` with `only_deleted`."""
+    actor: str
+    before: int
+    kind: Literal["file", "directory", "symlink"]
+    path: str
+    revision: int
+    session: str | None = None
+    time: datetime
+
+class DeletionPage(Model):
+    """One page of deleted files and directories. It may be empty although more pages follow."""
+    deletions: list[Deletion]
+    next: str | None = None
+
 class Delivery(Model):
     """An event that was sent to a webhook."""
     attempts: list[DeliveryAttempt]
@@ -684,6 +699,7 @@ class MergeConflict(Model):
 class MergeReport(Model):
     """What a merge did, or would do."""
     applied: bool
+    backups: list[str]
     base: int
     changes: list[MergeChange]
     conflicts: list[MergeConflict]
@@ -707,6 +723,7 @@ class Metadata(Model):
 
 class MountUndo(Model):
     """The part of an undo that took place in a mounted zone."""
+    job: str | None = None
     operations: list[int]
     path: str
     revisions: list[int]
@@ -957,6 +974,18 @@ class S3Credential(Model):
     key_id: str
     secret_access_key: str
     session: str
+
+class Save(Model):
+    """One save of a file. To get its content, read `path` at `revision`."""
+    author: str
+    created: datetime
+    current: bool
+    etag: str
+    path: str | None = None
+    program: str | None = None
+    revision: int
+    size: int
+    version: int | None = None
 
 class SearchAnswer(Model):
     """The results of a search."""
@@ -1322,6 +1351,7 @@ class UndoConflict(Model):
     actor: str | None = None
     can_force: bool
     collected: bool
+    message: str | None = None
     path: str
     revision: int | None = None
 
@@ -1330,6 +1360,12 @@ class UndoEffect(Model):
     from_: str | None = None
     kind: Literal["remove", "bring_back", "rename_back", "restore_content", "attributes", "metadata", "unknown"]
     path: str
+
+class UndoJob(Model):
+    """A job that makes an undo or a restore in several commits."""
+    error_kind: str | None = None
+    job: Job
+    report: UndoReport | None = None
 
 class UndoLines(Model):
     """A range of lines in a text file, numbered as they were before the undo."""
@@ -1341,16 +1377,27 @@ class UndoMerged(Model):
     odds: list[UndoLines]
     path: str
 
+class UndoRemainder(Model):
+    """Selected work that an undo leaves in effect."""
+    cause: str
+    message: str
+    path: str | None = None
+
 class UndoReport(Model):
     """What an undo or a restore did, or would do."""
+    actors: list[str]
+    backups: list[str]
     conflicts: list[UndoConflict]
     effects: list[UndoEffect]
+    job: str | None = None
     kept: list[str]
     merged: list[UndoMerged]
     mounts: list[MountUndo] = field(default_factory=list)
     operations: list[int]
+    remaining: list[UndoRemainder]
     replication: Literal["local", "quorum", "all"] | None = None
     revisions: list[int]
+    zone_path: str
 
 class UnfinishedUpload(Model):
     """A resumable upload whose file has not been written yet."""
@@ -1605,28 +1652,28 @@ __all__ = ["AccountAuthorization", "AccountProvider", "ActivityPage", "AddToTraj
     "ApprovalPage", "BackupInfo", "BackupInfoParam", "BackupStatus", "BatchChanged", "BinaryDiff", "BuiltContext",
     "Change", "Changed", "ChangedFile", "ClusterInfo", "ClusterMember", "CommandDirectories", "CompactReport",
     "CompletedTask", "ConflictPage", "Consolidation", "ContextPart", "ContextSourceParam", "CopyStatus",
-    "CopyStepParam", "CreateZoneQuotaParam", "Credential", "CurrentRevision", "Delivery", "DeliveryAttempt",
-    "DeliveryPage", "DirEntry", "Duplicates", "EditDifference", "EditMatch", "EditParam", "Edited", "EndedLease",
-    "EntryPage", "EraseReport", "Event", "EventPage", "ExporterList", "FeedCursor", "FeedCursorPage", "FileDiff",
-    "FileText", "Forced", "Forgotten", "Fork", "ForkPage", "GcReport", "Grant", "GrepMatch", "Group", "HardLinkAccess",
-    "Hit", "Hook", "Identity", "Invitation", "Job", "Key", "KeyPage", "KeyRate", "LastChange", "Lease", "Lessons",
-    "LimitKeyRateParam", "LineageEntry", "LineageFile", "LineagePage", "LockPage", "LockState", "LockWaiter",
-    "LogPage", "LostRevisions", "Memory", "MemoryChange", "MemoryDirectories", "MemoryDirectory", "MemoryEntity",
-    "MemoryGraph", "MemoryGroup", "MemoryPeriod", "MemoryRelation", "MemoryRelationParam", "MemorySource",
-    "MergeChange", "MergeConflict", "MergeReport", "MergeResolutionParam", "MergedText", "Metadata", "MkdirStepParam",
-    "MountUndo", "NewKey", "NodeInvitation", "NodePlacement", "Peer", "Placement", "Playbook", "PlaybookEntry",
-    "Playbooks", "PluginInfo", "PluginOutput", "PrunedBackups", "PublicLink", "QuotaUse", "Recollection", "Reconciled",
-    "Record", "RecordsStatus", "Refusal", "RelationChange", "RelationChanges", "RelationExpansion", "RelationPage",
-    "RelationSchema", "Remembered", "RemoveStepParam", "RenameStepParam", "ReplicaInvitation", "Replicated",
-    "RestoreReport", "RetentionPolicy", "RetentionPolicyKeep", "RevokedAccount", "RunFailure", "RunPage", "RunStep",
-    "S3Credential", "SearchAnswer", "SearchStatus", "ServiceRow", "SessionReview", "SessionSummary",
-    "SetRetentionKeepParam", "Sharing", "SiteConflict", "Skill", "SkillArchive", "SkillFile", "SkillList",
-    "SkillProposal", "SkillProposals", "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn", "SqlSchema", "SqlTable",
-    "Stat", "StorageEntry", "StoragePart", "StorageUsage", "StoreAccount", "StoreMount", "StoreSync",
-    "SubmitTaskParam", "SubmittedTasks", "Subscription", "Tags", "TakenTask", "Task", "TaskPage", "TaskQueue",
-    "TaskQueuePage", "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange", "TreeDiffPage",
-    "TreeEvent", "UndoConflict", "UndoEffect", "UndoLines", "UndoMerged", "UndoReport", "UnfinishedUpload",
-    "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage", "Usage", "User", "Verdict",
-    "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage", "WriteStepParam",
-    "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement", "ZoneShare", "ZoneSplit",
-    "ZoneStatus"]
+    "CopyStepParam", "CreateZoneQuotaParam", "Credential", "CurrentRevision", "Deletion", "DeletionPage", "Delivery",
+    "DeliveryAttempt", "DeliveryPage", "DirEntry", "Duplicates", "EditDifference", "EditMatch", "EditParam", "Edited",
+    "EndedLease", "EntryPage", "EraseReport", "Event", "EventPage", "ExporterList", "FeedCursor", "FeedCursorPage",
+    "FileDiff", "FileText", "Forced", "Forgotten", "Fork", "ForkPage", "GcReport", "Grant", "GrepMatch", "Group",
+    "HardLinkAccess", "Hit", "Hook", "Identity", "Invitation", "Job", "Key", "KeyPage", "KeyRate", "LastChange",
+    "Lease", "Lessons", "LimitKeyRateParam", "LineageEntry", "LineageFile", "LineagePage", "LockPage", "LockState",
+    "LockWaiter", "LogPage", "LostRevisions", "Memory", "MemoryChange", "MemoryDirectories", "MemoryDirectory",
+    "MemoryEntity", "MemoryGraph", "MemoryGroup", "MemoryPeriod", "MemoryRelation", "MemoryRelationParam",
+    "MemorySource", "MergeChange", "MergeConflict", "MergeReport", "MergeResolutionParam", "MergedText", "Metadata",
+    "MkdirStepParam", "MountUndo", "NewKey", "NodeInvitation", "NodePlacement", "Peer", "Placement", "Playbook",
+    "PlaybookEntry", "Playbooks", "PluginInfo", "PluginOutput", "PrunedBackups", "PublicLink", "QuotaUse",
+    "Recollection", "Reconciled", "Record", "RecordsStatus", "Refusal", "RelationChange", "RelationChanges",
+    "RelationExpansion", "RelationPage", "RelationSchema", "Remembered", "RemoveStepParam", "RenameStepParam",
+    "ReplicaInvitation", "Replicated", "RestoreReport", "RetentionPolicy", "RetentionPolicyKeep", "RevokedAccount",
+    "RunFailure", "RunPage", "RunStep", "S3Credential", "Save", "SearchAnswer", "SearchStatus", "ServiceRow",
+    "SessionReview", "SessionSummary", "SetRetentionKeepParam", "Sharing", "SiteConflict", "Skill", "SkillArchive",
+    "SkillFile", "SkillList", "SkillProposal", "SkillProposals", "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn",
+    "SqlSchema", "SqlTable", "Stat", "StorageEntry", "StoragePart", "StorageUsage", "StoreAccount", "StoreMount",
+    "StoreSync", "SubmitTaskParam", "SubmittedTasks", "Subscription", "Tags", "TakenTask", "Task", "TaskPage",
+    "TaskQueue", "TaskQueuePage", "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange",
+    "TreeDiffPage", "TreeEvent", "UndoConflict", "UndoEffect", "UndoJob", "UndoLines", "UndoMerged", "UndoRemainder",
+    "UndoReport", "UnfinishedUpload", "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage",
+    "Usage", "User", "Verdict", "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage",
+    "WriteStepParam", "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement",
+    "ZoneShare", "ZoneSplit", "ZoneStatus"]

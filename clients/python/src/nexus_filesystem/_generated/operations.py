@@ -192,6 +192,12 @@ class Operations:
         may do whatever you may do at the time of each request, and it may delegate a subset in turn. Revoking either
         its key or yours ends the delegation."""
 
+    @operation("GET", "deleted")
+    def list_deleted(self, path: PathArg, *, cursor: str | None = None, limit: int | None = None) -> m.DeletionPage:
+        """List what was deleted at or below a path and is still missing, newest first. A directory that was deleted
+        with its contents is one entry. Temporary files, and files that an editor replaced, are left out. The list
+        covers the zone that the path leads to."""
+
     @operation("GET", "diff")
     def diff(self, path: PathArg, from_: Point, *, mode: Literal["unified", "words", "summary"] | None = None,
             to: Point | None = None, to_path: PathArg | None = None) -> m.FileDiff:
@@ -725,8 +731,9 @@ class Operations:
         """Rename a file or a whole tree, in one commit."""
 
     @operation("POST", "restore", body=True)
-    def restore(self, path: PathArg, at: Point, *, dry_run: bool = False,
-            durability: Literal["sync", "relaxed"] | None = None, paths: Sequence[str] | None = None) -> m.UndoReport:
+    def restore(self, path: PathArg, at: Point, *, allow_job: bool = False, dry_run: bool = False,
+            durability: Literal["sync", "relaxed"] | None = None, only_deleted: bool = False,
+            paths: Sequence[str] | None = None, restore_times: bool = False) -> m.UndoReport:
         """Restore a directory, selected paths in it, or a file to an earlier state. Entries added since then are
         removed, deleted entries are restored, and moved entries get their old names back. The restore is one operation,
         which can be undone."""
@@ -763,6 +770,12 @@ class Operations:
     def create_s3_credential(self, *, expires: datetime | None = None, session: str | None = None) -> m.S3Credential:
         """Create a credential with which S3 clients act as your API key. The credential ends when your key does. It is
         listed among your delegations, and can be revoked like a key."""
+
+    @operation("GET", "saves")
+    def saves(self, path: PathArg, *, before: int | None = None, limit: int | None = None) -> list[m.Save]:
+        """List the saves of a file, newest first. A save is one change of the file's content, however many operations a
+        program needed for it. The list follows the file through renames, and through editors that replace it with a new
+        file."""
 
     @operation("POST", "scim-tokens", body=True)
     def create_scim_token(self, *, expires: datetime | None = None) -> m.NewKey:
@@ -1059,15 +1072,21 @@ class Operations:
         await approval."""
 
     @operation("POST", "undo", body=True)
-    def undo(self, *, actor: str | None = None, discard: Sequence[str] | None = None, dry_run: bool = False,
-            durability: Literal["sync", "relaxed"] | None = None, from_: int | None = None,
+    def undo(self, *, actor: str | None = None, allow_job: bool = False, discard: Sequence[str] | None = None,
+            dry_run: bool = False, durability: Literal["sync", "relaxed"] | None = None, from_: int | None = None,
             on_conflict: Literal["abort", "skip", "force"] | None = None, operation: int | None = None,
-            path_prefix: PathArg | None = None, paths: Sequence[str] | None = None, session: str | None = None,
-            since: Point | None = None, to: int | None = None, until: Point | None = None) -> m.UndoReport:
+            path_prefix: PathArg | None = None, paths: Sequence[str] | None = None, restore_times: bool = False,
+            save: int | None = None, session: str | None = None, since: Point | None = None,
+            sub_agents: Sequence[str] | None = None, to: int | None = None, until: Point | None = None) -> m.UndoReport:
         """Undo operations. The operations are reverted by a new operation, which can itself be undone. Select them with
-        exactly one of `operation`, `from` and `to`, `session` or `actor`. The request fails with `already_exists` if
+        one of `operation`, `save`, `from` and `to`, `session` or `actor`. The request fails with `already_exists` if
         the operation is already undone, with `not_found` if there is nothing to undo, and with `conflict` if later work
         by others depends on it and `on_conflict` is `abort`."""
+
+    @operation("GET", "undo/jobs/{id}")
+    def undo_job(self, id: str, *, path: PathArg | None = None, wait_ms: int | None = None) -> m.UndoJob:
+        """Show the progress or result of a large undo or restore. Only the key that started the job, and the
+        administrators of its zone, can see it."""
 
     @operation("GET", "uploads")
     def list_uploads(self, *, all: bool = False, cursor: str | None = None, limit: int | None = None) -> m.UploadPage:
