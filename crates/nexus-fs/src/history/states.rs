@@ -51,6 +51,9 @@ pub(crate) struct States<'a> {
     identity: Identity<'a>,
     /// The last version that the caller was found to be allowed to read.
     permitted: u64,
+    /// Whether the caller may read the next states that have no name, such as the losers of a conflict
+    /// between sites. They count as lying where the state after them began.
+    permits_nameless: bool,
 }
 
 impl<'a> States<'a> {
@@ -70,6 +73,7 @@ impl<'a> States<'a> {
             passed_collected: false,
             identity: Identity::new(session),
             permitted: newest.record.version,
+            permits_nameless: false,
         }
     }
 
@@ -189,19 +193,26 @@ impl<'a> States<'a> {
         let Some(state) = self.pending.take() else {
             return Ok(None);
         };
-        let (ino, last) = (self.ino, state.end.map_or(state.since, before));
-        if state.record.version != self.permitted
-            && !self.identity.may_read(ino, &state.record, last).await?
-            && !self
-                .identity
-                .may_read(ino, &state.record, state.since)
-                .await?
-        {
+        let (ino, record) = (self.ino, &state.record);
+        if record.version != self.permitted && !self.may_read(&state).await? {
             return Ok(None);
         }
-        self.permitted = state.record.version;
+        self.permitted = record.version;
         self.pending = self.older().await?;
+        if record.links > 0 && self.peek().is_some_and(|(_, older)| older.links == 0) {
+            self.permits_nameless = self.identity.may_read(ino, record, state.since).await?;
+        }
         Ok(Some((ino, state)))
+    }
+
+    async fn may_read(&mut self, state: &State) -> Result<bool> {
+        let (record, last) = (&state.record, state.end.map_or(state.since, before));
+        Ok(record.links == 0 && self.permits_nameless
+            || self.identity.may_read(self.ino, record, last).await?
+            || self
+                .identity
+                .may_read(self.ino, record, state.since)
+                .await?)
     }
 
     pub(super) fn peek(&self) -> Option<(u64, &InodeRecord)> {
