@@ -182,7 +182,10 @@ async fn the_kinds_of_waiting_task_are_limited_for_each_submitter() {
         assert_eq!(kind(one_more(name).await), LimitExceeded);
     }
     assert_eq!(kind(one_more("f").await), LimitExceeded);
-    me.clear_queue(in_queue!(ClearQueue)).await.unwrap();
+    zone.session(Context::system())
+        .clear_queue(in_queue!(ClearQueue))
+        .await
+        .unwrap();
     for needs in 0..10 {
         submit(
             me,
