@@ -127,7 +127,7 @@ impl Listing<'_> {
             }
             self.deletions.push(Deletion {
                 path,
-                kind: kind.into(),
+                kind,
                 revision: record.revision,
                 before: before(record.revision),
                 time: record.time,

@@ -108,7 +108,7 @@ impl<'c> Comparison<'c> {
                 }
                 _ => {
                     self.check_parent((&request.path, path), &then, &now)
-                        .await?
+                        .await?;
                 }
             }
             let (parent, path) = (parent(&name), path.to_owned());

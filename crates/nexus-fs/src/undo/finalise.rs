@@ -11,7 +11,7 @@ use super::exclusions::Exclusions;
 use super::files::Files;
 use super::groups::Groups;
 use super::plan::Plan;
-use super::rows::Rows;
+use super::rows::{InodeRows, Rows};
 use super::structure::{Problem, TreeCheck};
 use super::units::Units;
 use super::work::{FinalPlan, Work};
@@ -47,7 +47,7 @@ impl Analysis {
         } = self;
         let (mut conflicts, taken) = row_conflicts(classifier, classified, rows);
         for (ino, by) in &files.unsure {
-            if rows.inodes.get(ino).is_some_and(|file| file.is_there())
+            if rows.inodes.get(ino).is_some_and(InodeRows::is_there)
                 && !classified.is_settled(rows, *ino)
             {
                 conflicts.entry(*ino).or_default().insert(Cause::explained(

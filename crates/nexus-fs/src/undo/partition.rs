@@ -123,9 +123,8 @@ fn sort(touches: &mut [Touch], links: Vec<(usize, u64)>, is_undo: bool) -> Vec<u
         // A file continues at its path in a directory that was created again.
         sets.join_by(touches.iter().map(|it| &it.path).enumerate());
     }
-    for index in 0..touches.len() {
-        let first = sets.find(index);
-        touches[index].group = first;
+    for (index, touch) in touches.iter_mut().enumerate() {
+        touch.group = sets.find(index);
     }
     let began = Vec::from_iter(touches.iter().map(|it| it.revision));
     touches.sort_unstable_by_key(|it| (Reverse(began[it.group]), it.group, Reverse(it.revision)));

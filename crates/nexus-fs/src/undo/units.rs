@@ -16,7 +16,7 @@ use super::parents::Parents;
 use super::rows::{InodeRows, Rows};
 use super::selection::Part;
 use super::structure::TreeCheck;
-use super::timeline::WriteStatus;
+use super::timeline::{Timeline, WriteStatus};
 use super::values::Contents;
 use crate::identity::{
     Directories, GIT_INDEX, Name, PAGE_BYTES_MIN, before, has_same_entries, is_database, is_object,
@@ -244,7 +244,7 @@ async fn database_at(
     let inos = rows
         .names
         .get(&database)
-        .map(|row| row.inos())
+        .map(Timeline::inos)
         .unwrap_or_default();
     let files = inos.iter().filter_map(|ino| rows.inodes.get(ino));
     let ends = files.flat_map(|file| [file.known().next(), file.known().next_back()]);
