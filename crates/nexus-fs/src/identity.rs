@@ -211,10 +211,24 @@ impl<'a> Identity<'a> {
         state: &InodeRecord,
         at: Revision,
     ) -> Result<bool> {
+        if self.sees_all().await? {
+            return Ok(true);
+        }
+        if state.links > 0 {
+            return Ok(self.readable_path(ino, state, at).await?.is_some());
+        }
+        // A file that was removed while it was open counts as lying under its last name.
+        let then = self.view.as_of(at);
+        let above = none_if(Kind::NotFound, Box::pin(then.path_of(state.parent)).await)?;
+        let place = above.flatten().map(|above| place_below(above, ino, state));
+        Ok(self.if_readable(place).await?.is_some())
+    }
+
+    pub(crate) async fn sees_all(&mut self) -> Result<bool> {
         if self.sees_all.is_none() {
             self.sees_all = Some(self.session.sees_all().await?);
         }
-        Ok(self.sees_all == Some(true) || self.readable_path(ino, state, at).await?.is_some())
+        Ok(self.sees_all == Some(true))
     }
 
     /// Returns the path of a state at a revision, if the caller may read it there. If retention has
@@ -230,16 +244,25 @@ impl<'a> Identity<'a> {
             Some(place) => place,
             None => Box::pin(self.view.path_of(state.parent))
                 .await?
-                .map(|(above, chain)| {
-                    (path::join(&above, &state.name), [chain, vec![ino]].concat())
-                }),
+                .map(|above| place_below(above, ino, state)),
         };
+        self.if_readable(place).await
+    }
+
+    async fn if_readable(&self, place: Option<Place>) -> Result<Option<String>> {
         let Some((path, chain)) = place else {
             return Ok(None);
         };
         let reading = self.session.caller.permit(Action::Read, &path, &chain);
         Ok(is_permitted(reading.await)?.then_some(path))
     }
+}
+
+/// A path, and the inodes along it.
+type Place = (String, Vec<u64>);
+
+fn place_below((above, chain): Place, ino: u64, state: &InodeRecord) -> Place {
+    (path::join(&above, &state.name), [chain, vec![ino]].concat())
 }
 
 /// Returns the revision before this one.

@@ -51,9 +51,9 @@ pub(crate) struct States<'a> {
     identity: Identity<'a>,
     /// The last version that the caller was found to be allowed to read.
     permitted: u64,
-    /// Whether the caller may read the next states that have no name, such as the losers of a conflict
-    /// between sites. They count as lying where the state after them began.
-    permits_nameless: bool,
+    /// The last inode with a name that the walk left for a predecessor without one, such as the loser
+    /// of a conflict between sites.
+    named_successor: Option<u64>,
 }
 
 impl<'a> States<'a> {
@@ -73,7 +73,7 @@ impl<'a> States<'a> {
             passed_collected: false,
             identity: Identity::new(session),
             permitted: newest.record.version,
-            permits_nameless: false,
+            named_successor: None,
         }
     }
 
@@ -199,20 +199,38 @@ impl<'a> States<'a> {
         }
         self.permitted = record.version;
         self.pending = self.older().await?;
-        if record.links > 0 && self.peek().is_some_and(|(_, older)| older.links == 0) {
-            self.permits_nameless = self.identity.may_read(ino, record, state.since).await?;
-        }
         Ok(Some((ino, state)))
     }
 
     async fn may_read(&mut self, state: &State) -> Result<bool> {
+        if self.identity.sees_all().await? {
+            return Ok(true);
+        }
+        if let Some(ino) = self.named_successor.filter(|_| state.record.links == 0) {
+            // A version that never had a name counts as lying where its successor first lay.
+            let Some(first) = self.state_from(ino, state.since).await? else {
+                return Ok(false);
+            };
+            let at = first.since.max(state.since);
+            return self.identity.may_read(ino, &first.record, at).await;
+        }
         let (record, last) = (&state.record, state.end.map_or(state.since, before));
-        Ok(record.links == 0 && self.permits_nameless
-            || self.identity.may_read(self.ino, record, last).await?
+        Ok(self.identity.may_read(self.ino, record, last).await?
             || self
                 .identity
                 .may_read(self.ino, record, state.since)
                 .await?)
+    }
+
+    /// Returns an inode's state at a revision, or its first state if it is newer. Returns `None` if that
+    /// state was collected.
+    async fn state_from(&self, ino: u64, at: Revision) -> Result<Option<State>> {
+        let view = self.session.zone.view(At::Latest).await?;
+        let now = view.inode(ino).await?;
+        match self.ended_after(ino, at).await? {
+            Some(row) => ended(row),
+            None => Ok(now.map(|now| State::of(&now))),
+        }
     }
 
     pub(super) fn peek(&self) -> Option<(u64, &InodeRecord)> {
@@ -243,6 +261,7 @@ impl<'a> States<'a> {
     /// replacement. Returns `None` if that state was collected.
     async fn go_to(&mut self, replaced: Replaced) -> Result<Option<State>> {
         let since = Revision(replaced.since);
+        self.named_successor.get_or_insert(self.ino);
         (self.ino, self.file) = (replaced.ino, replaced.ino);
         self.before = since.next();
         self.page.clear();
@@ -268,6 +287,7 @@ impl<'a> States<'a> {
 
     fn goes_on_from(&mut self, state: State) -> State {
         self.follows = state.follows();
+        self.named_successor.take_if(|_| state.record.links > 0);
         state
     }
 
