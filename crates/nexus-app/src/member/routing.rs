@@ -189,15 +189,19 @@ impl MemberZones {
     /// Moves a zone to this node, and opens it. Returns `None` if there is no such zone.
     #[compile_once]
     pub(crate) async fn bring(self: &Arc<Self>, name: &str) -> Result<Option<OpenZone>> {
-        self.call_and_catch_up(RootCall::Bring(self.id, name.to_owned()))
-            .await?;
-        match self.route_patiently(name, ConsistencyLevel::now()).await? {
-            Some(Route::Here(entered)) => Ok(entered.open),
-            Some(Route::At(_)) => Err(Error::unavailable(
-                "the zone did not stay on this node; try again",
-            )
-            .with("zone", name)),
-            None => Ok(None),
+        let mut patience = Patience::default();
+        loop {
+            self.call_and_catch_up(RootCall::Bring(self.id, name.to_owned()))
+                .await?;
+            match self.route_patiently(name, ConsistencyLevel::now()).await? {
+                Some(Route::Here(entered)) => return Ok(entered.open),
+                // The zone was moved again before it could be opened here.
+                Some(Route::At(_)) => {
+                    let left = Error::unavailable("the zone did not stay on this node; try again");
+                    patience.after(self, left.with("zone", name)).await?;
+                }
+                None => return Ok(None),
+            }
         }
     }
 
