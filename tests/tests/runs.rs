@@ -7,11 +7,15 @@ use std::process::Command;
 use nexus_tests::{binary, sh};
 use tempfile::TempDir;
 
+mod agent_state;
+mod agents;
 mod borders;
 mod by_file;
+mod databases;
 mod git;
 mod git_model;
 mod harm;
+mod jobs;
 mod keeping;
 mod kills;
 mod limits;
@@ -25,8 +29,10 @@ mod readme;
 mod reviewing;
 mod rules;
 mod trouble;
+mod warnings;
 mod wholes;
 mod work;
+mod worktrees;
 
 /// Shell functions that are available to every test script.
 const FUNCTIONS: &str = r#"
@@ -34,6 +40,7 @@ const FUNCTIONS: &str = r#"
 tree() { (cd "$1" && find . -printf '%p %y %m %l\n' | LC_ALL=C sort && find . -type f -print0 | LC_ALL=C sort -z | xargs -0r cksum); }
 same() { [ "$1" = "$2" ] || { printf 'expected:\n%s\nfound:\n%s\n' "$2" "$1"; exit 1; }; }
 has() { case "$1" in *"$2"*) ;; *) printf 'expected "%s" in:\n%s\n' "$2" "$1"; exit 1;; esac; }
+lacks() { case "$1" in *"$2"*) printf 'did not expect "%s" in:\n%s\n' "$2" "$1"; exit 1;; esac; }
 # Asserts that the command fails and prints the given text.
 refused() { why=$1; shift; if said=$("$@" 2>&1); then echo "not refused: $*: $said"; exit 1; fi; has "$said" "$why"; }
 # Starts a shell in a run, in the background; `inside` runs a line in that shell, and `leave` ends it.
@@ -80,7 +87,7 @@ impl Desk {
         let (home, desk) = (self.home(), self.0.path().display());
         let places = format!(
             "export RUSTUP_HOME=\"${{RUSTUP_HOME:-$HOME/.rustup}}\" HOME='{}' DESK='{desk}' PATH='{programs}':\"$PATH\"\n\
-             export XDG_DATA_HOME=\"$DESK/data\" XDG_CONFIG_HOME=\"$DESK/config\"\nunset NEXUS_RUN GIT_CONFIG_GLOBAL\numask 022",
+             export XDG_DATA_HOME=\"$DESK/data\" XDG_CONFIG_HOME=\"$DESK/config\"\nunset NEXUS_RUN CODEX_HOME CLAUDE_CONFIG_DIR GIT_CONFIG_GLOBAL\numask 022",
             home.display()
         );
         sh(&self.project(), &format!("{places}\n{FUNCTIONS}\n{script}"))

@@ -54,7 +54,7 @@ fn the_tour_works() {
     });
 }
 
-/// Runs every block of the README that does not use `nexus run`. `runs::readme` runs the others.
+/// Runs every block of the README that does not use `nexus run` twice. `runs::readme` runs the others.
 #[test]
 fn the_readme_works_with_a_node() {
     let (checkout, blocks) = (Checkout::create(), ReadmeBlocks::read().with_node);
@@ -74,7 +74,7 @@ fn the_readme_works_with_a_node() {
     };
     let (url, key) = (printed("listening on "), printed("admin key: "));
 
-    let script = rest.concat();
+    let script = rest.concat().repeat(2);
     assert!(script.contains(PLACEHOLDERS), "{script}");
     let values = format!("NEXUS_URL={url} NEXUS_API_KEY={key}");
     let output = run(&mut checkout.bash(&script.replace(PLACEHOLDERS, &values)));

@@ -9,6 +9,8 @@ use nexus_cli::archive::{Entry, EntryKind, Writer};
 use nexus_client::Timestamp;
 use nexus_tests::{Cli, Home, Node};
 
+mod exclusions;
+
 /// A file size that is too large to be sent in a batch.
 const LARGE_BYTES: usize = (1 << 20) + 1;
 

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use crate::setup::{Setup, tools};
 use crate::shell::{Cargo, run as command};
 use crate::{Options, nemesis, rivals};
 
@@ -31,6 +32,9 @@ pub(crate) fn run(global: Options, arguments: &[String]) -> Result<()> {
     let group = arguments.first().filter(|first| !first.starts_with('-'));
     if group.is_none_or(|group| group.contains("knowledge")) {
         crate::setup::models()?;
+    }
+    if group.is_none_or(|group| group.contains("run")) {
+        Setup::start(tools::QUICK_AGENTS, global)?.finish()?;
     }
     let only = group.map(|_| "--only".to_owned());
     command("target/release/nexus-bench", only.iter().chain(arguments))?;

@@ -33,7 +33,7 @@ const PRIVILEGES: [Privilege; 5] = [
     Privilege {
         name: "root, to change the user or set up a disk or network",
         probe: "unshare --mount --net true",
-        tests: "binary(main) & (test(/^runs::network::/) | test(runs::limits::memory_and_processes) \
+        tests: "binary(main) & (test(/^runs::(agents|network)::/) | test(runs::limits::memory_and_processes) \
                 | test(/^runs::borders::(every_way|another_user)/) | test(may_be_on_another_disk) \
                 | test(/^runs::trouble::(what_keeps|a_full_disk)/))",
     },

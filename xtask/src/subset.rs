@@ -8,12 +8,14 @@ use crate::Options;
 use crate::builds::Build;
 use crate::groups::Group;
 use crate::runner::Plan;
+use crate::setup::{Setup, tools};
 use crate::shell::Steps;
 use crate::workspace::Workspace;
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
 const WIDE: &[&str] = &[
     "main/tenants::",
+    "main/runs::agents::",
     "doubled_and_lost_messages",
     "nexus-sync/schedules",
     "nexus-sync/mutated_messages",
@@ -118,6 +120,7 @@ pub(crate) fn wide(options: Options, times: u32) -> Result<()> {
     // In the builds of the tests, libraries have more features, which could hide a missing one.
     options.cargo().run("check")?;
     options.cargo().run("check --no-default-features")?;
+    Setup::start(tools::SLOW_AGENTS, options)?.finish()?;
     run(options, &[&randomised, &repeated])
 }
 

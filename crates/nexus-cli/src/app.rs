@@ -154,15 +154,13 @@ impl App {
         &self.connection.fences
     }
 
-    /// Returns the HTTP headers that identify the caller. The request belongs to the session `run`,
-    /// unless the user has named another session.
-    pub(crate) fn headers(&self, run: &str) -> Result<HeaderMap> {
+    /// Returns the HTTP headers that identify the caller.
+    pub(crate) fn headers(&self) -> Result<HeaderMap> {
         let key = self.api_key()?.map(|key| format!("Bearer {key}"));
-        let run = self.connection.session.as_deref().unwrap_or(run);
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("authorization", key),
-            ("x-nexus-session", Some(run.to_owned())),
+            ("x-nexus-session", self.connection.session.clone()),
             (
                 "x-nexus-on-behalf-of",
                 self.on_behalf_of().map(str::to_owned),
@@ -200,6 +198,29 @@ impl App {
             }
             (None, None) => Ok(None),
         }
+    }
+
+    /// Asks the enclosing run for a key of `nexus mcp install`, whose file a run hides.
+    pub(crate) fn fetch_key_from_run(&mut self) -> Result<()> {
+        let file = self
+            .connection
+            .key_file
+            .as_deref()
+            .filter(|_| self.connection.key.is_none());
+        let hidden = file.filter(|it| {
+            it.parent()
+                .is_some_and(|it| it.ends_with(nexus_run::MCP_KEYS))
+                && !it.exists()
+        });
+        if let Some(name) = hidden.and_then(|it| it.file_name()?.to_str()) {
+            match nexus_run::Request::McpKey(name.to_owned()).ask_own_run() {
+                Ok(nexus_run::Reply::Key(key)) => self.connection.key = Some(key.trim().to_owned()),
+                Err(error) if error.kind() == nexus_client::Kind::NotFound => return Err(error),
+                // Outside a run, the missing file is the error.
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Describes where the API key came from.

@@ -53,6 +53,14 @@ macro_rules! commands {
     };
 }
 
+impl Command {
+    /// Returns whether the command starts a program in a run.
+    #[must_use]
+    pub fn enters_run(&self) -> bool {
+        matches!(self, Self::Run(run) if run.enters())
+    }
+}
+
 commands! {
     /// Run a command on a private view of this folder, then keep or drop its changes
     Run(runs::RunCommand),

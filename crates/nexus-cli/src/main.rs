@@ -22,6 +22,11 @@ fn main() -> ExitCode {
         return exit;
     }
     let (cli, extras) = Cli::parse_with_version(VERSION, std::env::args_os().collect());
+    if cli.command.enters_run()
+        && let Some(exit) = nexus_run::become_job()
+    {
+        return exit;
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();

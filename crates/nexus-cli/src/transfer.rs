@@ -8,6 +8,7 @@
 mod common;
 mod disk;
 mod download;
+mod exclusions;
 mod export;
 mod import;
 mod origin;
@@ -19,6 +20,7 @@ mod upload;
 
 pub(crate) use common::Summary;
 pub(crate) use download::{Download, download};
+pub(crate) use exclusions::Exclusions;
 pub(crate) use export::{Export, export};
 pub(crate) use import::import;
 pub(crate) use progress::Progress;

@@ -50,7 +50,7 @@ function RunPage() {
     const { name, folder, running, files, commits, notes } = run;
     const paths = selection.paths.length ? selection.paths : files.map((it) => it.path);
     const keepsCommits = commits.length > 0 && !selection.paths.length;
-    const disabled = running || !paths.length;
+    const disabled = !paths.length;
     return [
       pageHead(
         `Run ${name}`,
@@ -62,15 +62,10 @@ function RunPage() {
         button(`Keep ${selection.label}`, () => askToKeep(run, paths, keepsCommits), {
           icon: "Check",
           style: "primary",
-          disabled: keepsCommits ? running : disabled,
+          disabled: disabled && !keepsCommits,
         }),
       ),
-      running &&
-        notice(
-          "warn",
-          "A command is still running. Files can be kept or dropped when it has ended.",
-          button("Refresh", refresh),
-        ),
+      running && notice("info", "A command is still running, and may change more.", button("Refresh", refresh)),
       commits.length > 0 &&
         notice("info", [
           `The run made ${count(commits.length, "commit")}. Only “Keep all” keeps commits.`,

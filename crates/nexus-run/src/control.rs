@@ -14,11 +14,11 @@ use serde::{Deserialize, Serialize};
 use crate::failure::Context;
 
 /// The name of the socket in the run's folder.
-pub(crate) const SOCKET: &str = "control";
-/// The path of the socket as seen by commands inside the run.
-pub(crate) const SOCKET_INSIDE: &str = "/dev/nexus/control";
+const SOCKET: &str = "control";
+/// The first byte of a connection that a command in the run has opened.
+const FROM_COMMAND: char = '>';
 
-const REQUEST_BYTES_MAX: u64 = 1 << 20;
+const REQUEST_BYTES_MAX: u64 = 16 << 20;
 /// The read and write timeout, which limits how long a stalled client blocks the next one.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -58,17 +58,21 @@ pub(crate) fn connect(folder: &Path) -> io::Result<UnixStream> {
     at(folder, SOCKET, UnixStream::connect)
 }
 
-pub(crate) fn connect_inside() -> Result<UnixStream> {
-    UnixStream::connect(SOCKET_INSIDE).could_not("connect to the enclosing run", SOCKET_INSIDE)
+pub(crate) fn connect_for_command(folder: &Path) -> io::Result<UnixStream> {
+    let mut stream = connect(folder)?;
+    write!(stream, "{FROM_COMMAND}").map(|()| stream)
 }
 
 pub(crate) fn ask<R: for<'de> Deserialize<'de>>(
-    mut stream: UnixStream,
+    mut stream: impl Read + Write,
     request: &impl Serialize,
 ) -> Result<R> {
     let mut exchange = || -> io::Result<Result<R, Failure>> {
         write_line(&mut stream, request)?;
-        Ok(serde_json::from_reader(BufReader::new(&stream))?)
+        Ok(serde_json::from_reader(BufReader::with_capacity(
+            64 << 10,
+            &mut stream,
+        ))?)
     };
     exchange()
         .could_not("send a request to the run", SOCKET)?
@@ -78,23 +82,24 @@ pub(crate) fn ask<R: for<'de> Deserialize<'de>>(
         })
 }
 
-/// Serves one connection.
+/// Serves one connection. `answer` learns whether the request comes from a command in the run.
 pub(crate) fn answer<Q: for<'de> Deserialize<'de>, R: Serialize>(
     mut stream: UnixStream,
-    answer: impl FnOnce(Q) -> Result<R>,
+    answer: impl FnOnce(Q, bool) -> Result<R>,
 ) -> io::Result<()> {
     stream.set_read_timeout(Some(IO_TIMEOUT))?;
     stream.set_write_timeout(Some(IO_TIMEOUT))?;
     let mut line = String::new();
     BufReader::new((&stream).take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
-    let reply = answer(serde_json::from_str(&line)?).map_err(|error| Failure {
+    let request = serde_json::from_str(line.trim_start_matches(FROM_COMMAND))?;
+    let reply = answer(request, line.starts_with(FROM_COMMAND)).map_err(|error| Failure {
         kind: error.kind().as_str().to_owned(),
         message: error.to_string(),
     });
     write_line(&mut stream, &reply)
 }
 
-fn write_line(stream: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
+fn write_line(stream: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
     let mut line = serde_json::to_vec(message)?;
     line.push(b'\n');
     stream.write_all(&line)

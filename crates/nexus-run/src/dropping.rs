@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::file_state::is_directory;
 use crate::git;
 use crate::journal::Record;
-use crate::keep::file_groups::{group_of, has_sqlite_header, is_sqlite};
-use crate::paths::parent;
-use crate::run::{Run, Selection};
+use crate::keep::file_groups::group_of;
+use crate::paths::{AnyPath, parent};
+use crate::run::{BEFORE_DROPPING, Run, Selection};
 use crate::stage::Set;
 
-/// The result of [`Run::drop_paths`].
-#[derive(Debug, Serialize)]
+/// The result of dropping some changes.
+#[derive(Debug, Deserialize, Serialize)]
 pub struct Dropped {
     /// The number of files and links whose changes were discarded.
     pub files: u64,
@@ -24,13 +24,8 @@ pub struct Dropped {
 }
 
 impl Run {
-    /// Creates a point, and discards the changes at and below `paths`. No real file changes.
-    ///
-    /// # Errors
-    ///
-    /// Returns `NotFound` if a path has no changes, `InvalidArgument` for a part of a git repository,
-    /// and `Conflict` after an interrupted keep or if a change depends on one that stays.
-    pub fn drop_paths(&mut self, paths: &[PathBuf]) -> Result<Dropped> {
+    /// Creates a point, and returns the updates that discard the changes at and below `paths`.
+    pub(crate) fn prepare_drop(&mut self, paths: &[AnyPath]) -> Result<(Dropped, Vec<Set>)> {
         check_not_empty(paths)?;
         if !self.state.unfinished.is_empty() {
             let name = &self.name;
@@ -39,32 +34,19 @@ impl Run {
                  revert with `nexus run undo {name}`"
             )));
         }
-        let mut dropped = self.entries_to_drop(&self.selection(paths)?)?;
+        let selection = self.selection(paths)?;
+        self.check_whole_worktrees(&selection)?;
+        let mut dropped = self.entries_to_drop(&selection)?;
         self.add_parents(&mut dropped)?;
         let changes = self.state.stage.changes();
         let changes = changes.filter(|it| it.is_of_file() && dropped.contains(&it.path));
         let files = self.effective_changes(changes)?.len() as u64;
         // The last point will not do, because a run cannot go back past a keep.
-        let label = "before dropping".to_owned();
+        let label = BEFORE_DROPPING.to_owned();
         self.record(Record::Point { label })?;
         let point = self.state.points.len();
         let sets = dropped.into_iter().map(|path| Set(path, None)).collect();
-        self.record(Record::Pinned { sets })?;
-        let label = "after dropping".to_owned();
-        self.record_durably(Record::Point { label })?;
-        Ok(Dropped { files, point })
-    }
-
-    fn is_database(&self, path: &Path) -> bool {
-        let staged = self
-            .state
-            .stage
-            .get(path)
-            .and_then(|entry| entry.now.as_ref());
-        let content = staged
-            .filter(|it| it.is_file())
-            .and_then(|it| self.contents.bytes_of(path, it).ok()?);
-        content.is_some_and(has_sqlite_header) || is_sqlite(path)
+        Ok((Dropped { files, point }, sets))
     }
 
     /// Returns the selected entries, and the other files of each selected SQLite database.
@@ -136,8 +118,8 @@ pub(crate) fn parents_of(paths: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
 }
 
 /// Refuses an empty list or path, which would select every change.
-pub(crate) fn check_not_empty(paths: &[PathBuf]) -> Result<()> {
-    if paths.is_empty() || paths.iter().any(|path| path.as_os_str().is_empty()) {
+pub(crate) fn check_not_empty(paths: &[AnyPath]) -> Result<()> {
+    if paths.is_empty() || paths.iter().any(|path| path.0.as_os_str().is_empty()) {
         return Err(Error::invalid(
             "a path is missing; name a changed file, or `.` for the whole project",
         ));

@@ -21,6 +21,9 @@ pub(crate) struct FileState {
     pub(crate) gid: u32,
     /// The modification time. A staged file uses the time of its content file instead.
     pub(crate) modified: i64,
+    /// The access time that a command set, for anything but a file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accessed: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

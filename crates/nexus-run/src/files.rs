@@ -9,7 +9,7 @@ use nexus_text::TEXT_BYTES_MAX;
 
 use crate::file_state::{Body, Content, FileState, Stamp};
 use crate::git;
-use crate::stage::Change;
+use crate::stage::{Change, Entry};
 
 pub(crate) mod contents;
 pub(crate) mod real;
@@ -114,6 +114,25 @@ impl Contents {
             .transpose()
     }
 
+    /// Returns an entry that holds on to the present state of a real path, unless the file has just gone.
+    pub(crate) fn hold(&self, path: &Path, state: &FileState) -> io::Result<Option<Entry>> {
+        let Some(stamp) = state.stamp() else {
+            return Ok(Some(Entry::new(Some(state.clone()), Some(state.clone()))));
+        };
+        let Some(file) = real::present(real::open(path))? else {
+            return Ok(None);
+        };
+        let copy = self.copy(&file)?;
+        let before = state.with(Body::Real {
+            stamp,
+            copy: Some(copy),
+        });
+        Ok(Some(Entry::new(
+            Some(before),
+            Some(state.with(Body::Staged(copy))),
+        )))
+    }
+
     /// Returns whether a change has any net effect. Sockets are ignored, because they are useless
     /// without their process.
     pub(crate) fn matters(&self, Change { path, from, to }: &Change) -> io::Result<bool> {
@@ -136,10 +155,10 @@ fn read_text(file: File) -> io::Result<Option<String>> {
     Ok(nexus_text::as_text(&bytes))
 }
 
-pub(crate) fn have_same_bytes(a: File, b: File) -> io::Result<bool> {
+pub(crate) fn have_same_bytes<R: Read>(mut a: R, mut b: R) -> io::Result<bool> {
     let mut pieces = [Vec::new(), Vec::new()];
     loop {
-        for (file, piece) in [&a, &b].into_iter().zip(&mut pieces) {
+        for (file, piece) in [&mut a, &mut b].into_iter().zip(&mut pieces) {
             piece.clear();
             piece.reserve(64 << 10);
             file.take(64 << 10).read_to_end(piece)?;

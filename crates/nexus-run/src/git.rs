@@ -11,7 +11,7 @@
 //! | `pinning` | gives a run a consistent view of a repository |
 //! | `scratch` | runs git on temporary copies of the state files |
 //! | `fetching` | plans the keep of a repository |
-//! | `commits`, `ignored` | what a review shows and leaves out |
+//! | `commits`, `ignored`, `worktrees` | what a review shows and leaves out |
 
 use std::path::Path;
 
@@ -21,6 +21,7 @@ pub(crate) mod ignored;
 pub(crate) mod layout;
 mod pinning;
 mod scratch;
+mod worktrees;
 
 /// Returns the `.git` directory that contains a path, if any.
 pub(crate) fn directory_of(path: &Path) -> Option<&Path> {

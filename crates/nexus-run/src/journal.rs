@@ -1,6 +1,7 @@
 //! The journal of a run: an append-only file of JSON lines that records every change, and the steps
 //! of each keep and undo. A line takes effect completely or not at all.
 
+use std::collections::BTreeSet;
 use std::fs::{File, TryLockError};
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::fs::FileExt;
@@ -64,7 +65,7 @@ pub(crate) enum Record {
     Notice {
         text: String,
     },
-    /// Entries that hold on to the state of a git repository, or let go of it or of dropped changes.
+    /// Entries that hold on to the state of a git repository or a database, or let go of it or of dropped changes.
     /// No process in the run made these updates.
     Pinned {
         sets: Vec<Set>,
@@ -82,6 +83,19 @@ pub(crate) enum Record {
         by: Process,
         #[serde(with = "paths::escaped")]
         path: PathBuf,
+    },
+    /// A program read a file with tokens that are not its own.
+    Read {
+        by: Process,
+        #[serde(with = "paths::escaped")]
+        path: PathBuf,
+    },
+    /// Agents' state was written to the real files.
+    Saved {
+        steps: Vec<Change>,
+        sets: Vec<Set>,
+        /// The agents whose conversations are among the steps.
+        agents: BTreeSet<String>,
     },
     Point {
         label: String,

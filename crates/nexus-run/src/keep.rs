@@ -17,21 +17,22 @@ use crate::files::real;
 use crate::git;
 use crate::journal::Record;
 use crate::paths::AnyPath;
-use crate::rules::settings::Settings;
 use crate::run::{Keep, Run, Selection};
 use crate::stage::Change;
 
 pub(crate) mod file_groups;
 mod picking;
 mod plan;
+mod saving;
 mod steps;
 mod wishes;
 
+pub use picking::Picked;
 use plan::{PendingChange, Plan, Policy};
 use wishes::Wishes;
 
 /// What to do if a path changed both in the run and outside it, and the changes cannot be merged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnConflict {
     /// Change nothing.
@@ -44,10 +45,12 @@ pub enum OnConflict {
 }
 
 /// How to keep a run.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 pub struct KeepOptions {
     /// The paths to keep. An empty list means all.
-    pub paths: Vec<PathBuf>,
+    pub paths: Vec<AnyPath>,
+    /// The result of [`Run::pick`], which is kept instead of the paths.
+    pub picked: Option<Vec<Picked>>,
     /// What to do about conflicts.
     pub on_conflict: OnConflict,
     /// Whether to write conflicting lines between markers instead of treating them as a conflict.
@@ -59,7 +62,7 @@ pub struct KeepOptions {
 }
 
 /// A path that was left unchanged because of a conflict.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 pub struct Conflict {
     /// The path, relative to the project or starting with `~`.
     pub path: String,
@@ -68,7 +71,7 @@ pub struct Conflict {
 }
 
 /// The result of a keep or an undo.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 pub struct Outcome {
     /// False if conflicts prevented the operation. A dry run reports what would happen.
     pub applied: bool,
@@ -86,7 +89,7 @@ pub struct Outcome {
     pub skipped: Vec<String>,
     /// The git branches that have work of the run which is not in the working tree.
     pub branches: Vec<String>,
-    /// What the user has to know about git repositories.
+    /// What the user has to know about git repositories, logins and files that run code.
     pub notes: Vec<String>,
     /// In a dry run, a summary of what would be written.
     pub lines: Vec<crate::summary::Line>,
@@ -101,9 +104,17 @@ impl Run {
     /// other error, each file is in either its old or its new state, and calling `keep` again
     /// resumes.
     pub fn keep(&mut self, options: &KeepOptions) -> Result<Outcome> {
+        if let Some(picked) = &options.picked {
+            return self.keep_picked(picked, options);
+        }
         let selection = self
             .selection(&options.paths)?
             .widened(file_groups::group_of);
+        self.check_whole_worktrees(&selection)?;
+        // A command that was killed has not saved its agent's state.
+        if !self.is_live && !options.dry_run {
+            self.save_agent_state()?;
+        }
         let wishes = self.wishes(&selection, options.branch)?;
         self.fulfil(wishes, options)
     }
@@ -113,14 +124,19 @@ impl Run {
     /// # Errors
     ///
     /// Returns `InvalidArgument` if the setting is invalid, and the errors of [`keep`](Self::keep).
-    pub fn keep_agent_state(&mut self) -> Result<Option<Outcome>> {
-        let settings = Settings::load(&self.places, &self.state.project)?;
+    pub fn keep_on_drop(&mut self) -> Result<Option<Outcome>> {
+        let settings = self.settings()?;
         let files = self.state.stage.entries().filter(|(path, entry)| {
             let is_data = entry
                 .now
                 .as_ref()
                 .is_some_and(|it| it.is_file() && it.mode & 0o111 == 0);
-            is_data && settings.keeps_on_drop(path)
+            let is_torn = settings.state(path).is_some()
+                && entry
+                    .now
+                    .as_ref()
+                    .is_some_and(|it| matches!(self.contents.size_of(it), Ok(0)));
+            is_data && !is_torn && settings.keeps_on_drop(path)
         });
         let selection = Selection(files.map(|(path, _)| path.clone()).collect());
         if selection.0.is_empty() || !self.state.unfinished.is_empty() {
@@ -145,15 +161,16 @@ impl Run {
         }
         let pending = std::mem::take(&mut wishes.pending);
         self.check_project(&pending)?;
-        let settings = Settings::load(&self.places, &self.state.project)?;
         let policy = Policy {
             overwrite: options.on_conflict == OnConflict::Overwrite,
             markers: options.markers,
-            settings: Some(&settings),
+            is_dry_run: options.dry_run,
+            settings: Some(self.settings()?),
         };
         let mut plan = self.plan(pending, &policy)?;
         let left: HashSet<PathBuf> = plan.left().map(Path::to_owned).collect();
         plan.conflicts.append(&mut wishes.conflicts);
+        plan.skip_noise(&policy);
         let mut outcome = self.outcome(&plan, options.on_conflict);
         if !outcome.applied {
             return Ok(outcome);
@@ -164,6 +181,11 @@ impl Run {
         if options.dry_run {
             outcome.lines = self.summarize(plan.steps.into_iter())?.lines;
         } else if !leaving.is_empty() || !plan.steps.is_empty() {
+            outcome.notes.extend(
+                self.warnings(&plan.steps)?
+                    .into_iter()
+                    .map(|it| format!("kept {it}")),
+            );
             self.mark("before keeping")?;
             self.take(plan.steps, |steps| Record::Keeping { steps })?;
             let paths = leaving.into_iter().map(AnyPath).collect();
@@ -186,11 +208,7 @@ impl Run {
             return Err(Error::not_found(message).with("run", &self.name));
         };
         let opposite = |step: &Change| PendingChange {
-            change: Change {
-                path: step.path.clone(),
-                from: step.to.clone(),
-                to: step.from.clone(),
-            },
+            change: step.reversed(),
             objection: is_checked_out(step, keep)
                 .then_some("this branch is checked out; switch to another one first"),
         };
@@ -250,7 +268,7 @@ impl Run {
             }
         }
         steps::clear_drafts(&self.name, &self.state.unfinished);
-        Plan::new(&self.contents, pending, self.state.looking_since, policy)
+        Plan::new(&self.contents, pending, policy)
     }
 
     fn outcome(&self, plan: &Plan, on_conflict: OnConflict) -> Outcome {
@@ -285,6 +303,20 @@ impl Run {
         }
     }
 
+    /// Preserves the real files that the steps replace or remove.
+    fn back_up(&self, steps: &mut [Change]) -> Result<()> {
+        for step in steps {
+            if let Some(from) = &mut step.from
+                && let Body::Real { copy, .. } = &mut from.body
+            {
+                let saved =
+                    real::open(&step.path).and_then(|file| self.contents.rescue(&step.path, &file));
+                *copy = Some(saved.could_not("back up a file for undo", &step.path)?);
+            }
+        }
+        Ok(())
+    }
+
     fn take(
         &mut self,
         mut steps: Vec<Change>,
@@ -297,15 +329,7 @@ impl Run {
             .filter(|content| !is_flushed || self.state.stage.names(*content).is_empty())
             .min();
         let first = first.unwrap_or(self.contents.next());
-        for step in &mut steps {
-            if let Some(from) = &mut step.from
-                && let Body::Real { copy, .. } = &mut from.body
-            {
-                let saved =
-                    real::open(&step.path).and_then(|file| self.contents.rescue(&step.path, &file));
-                *copy = Some(saved.could_not("back up a file for undo", &step.path)?);
-            }
-        }
+        self.back_up(&mut steps)?;
         self.contents
             .flush_from(first)
             .could_not("flush the backups for undo", self.contents.folder())?;

@@ -15,17 +15,21 @@
 //! | `sandbox` | the command's namespaces and mounts |
 //! | `view` | the filesystem that the command sees |
 //! | `terminal` | the command's pseudo-terminal, and permission prompts |
-//! | `requests`, `control` | requests to a run, also while a command is running in it |
+//! | `requests`, `control`, `tunnel` | requests to a run, also while a command is running in it |
 //! | `network`, `controls` | rules for hosts, secrets and published ports; these and the limits as flags |
-//! | `summary`, `review`, `diff`, `log` | reports of the changes |
+//! | `summary`, `review`, `diff`, `warnings`, `log` | reports of the changes |
 //! | `keep` | writing changes to the real files, and undoing that |
 //! | `dropping`, `reviewer` | discarding some changes; reviewing a run file by file |
 //! | `git` | a consistent view of git repositories, and merging them |
+//! | `databases`, `sqlite` | the same for SQLite databases |
+//! | `agents` | which files are an agent's own state, and not its work |
 #![deny(missing_docs)]
 
+mod agents;
 mod clock;
 mod control;
 mod controls;
+mod databases;
 mod diff;
 mod dropping;
 mod failure;
@@ -45,16 +49,19 @@ mod run;
 mod runs;
 mod sandbox;
 mod session;
+mod sqlite;
 mod stage;
 mod summary;
 mod terminal;
+mod tunnel;
 mod view;
+mod warnings;
 
 pub use controls::{Controls, Limits};
 pub use diff::FileDiff;
 pub use dropping::Dropped;
 pub use journal::{Fork, Process};
-pub use keep::{Conflict, KeepOptions, OnConflict, Outcome};
+pub use keep::{Conflict, KeepOptions, OnConflict, Outcome, Picked};
 pub use log::Event;
 pub use network::publishing::Published;
 pub use network::rules::{HostPattern, HostRule, NetworkMode, Permission};
@@ -68,8 +75,12 @@ pub use rules::{Access, Rule};
 pub use run::{Point, Run};
 pub use runs::{Listed, Runs, State};
 pub use sandbox::become_sandbox;
+pub use session::job::become_job;
 pub use session::{Ended, Session, pass_on_interrupt};
 pub use summary::{Line, Mark, Summary};
 
 /// The environment variable that gives the commands in a run the run's name.
 pub const RUN_VARIABLE: &str = "NEXUS_RUN";
+
+/// The folder of the keys that `nexus mcp install` creates, inside the user's configuration folder.
+pub const MCP_KEYS: &str = "mcp-keys";

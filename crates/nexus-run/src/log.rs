@@ -100,6 +100,16 @@ impl Run {
                 process: Some(by),
                 ..plain("refused", self.shown(&path))
             },
+            Record::Read { by, path } => Event {
+                process: Some(by),
+                ..plain("read", self.shown(&path))
+            },
+            Record::Saved { steps, .. } => {
+                let files = steps.iter().filter(|step| step.is_of_file());
+                return files
+                    .map(|step| plain("save", self.shown(&step.path)))
+                    .collect();
+            }
             Record::Point { label } => {
                 *points += 1;
                 plain("point", format!("{points}: {label}"))

@@ -107,7 +107,9 @@ pub(crate) fn resolved(path: &Path) -> PathBuf {
             Component::ParentDir => drop(whole.pop()),
             component => whole.push(component),
         }
-        whole = whole.canonicalize().unwrap_or(whole);
+        if whole.is_symlink() {
+            whole = whole.canonicalize().unwrap_or(whole);
+        }
     }
     whole
 }

@@ -1,5 +1,5 @@
 //! Selects what `nexus run diff` and `nexus run compare` show: the files of the project that git does
-//! not ignore. Everything else is only counted.
+//! not ignore, and those of its other worktrees. Everything else is only named or counted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,9 @@ use crate::diff::{FileDiff, Side, sides};
 use crate::failure::Context;
 use crate::git::{self, ignored::Ignored};
 use crate::paths::AnyPath;
+use crate::rules::settings::Settings;
 use crate::run::{Run, Selection};
+use crate::stage::Change;
 
 /// What to include in a [`Review`].
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -51,25 +53,33 @@ pub struct Omitted {
 /// Sorts changed paths into those that a review shows and those that it counts.
 pub(crate) struct Filter<'a> {
     run: &'a Run,
+    settings: &'a Settings,
     ignored: Ignored<'a>,
+    worktrees: Vec<PathBuf>,
     selection: &'a Selection,
     all: bool,
     omitted: BTreeMap<(PathBuf, &'static str), u64>,
+    /// The changes that are not shown, but get a warning.
+    risky: Vec<Change>,
 }
 
 impl<'a> Filter<'a> {
-    pub(crate) fn new(run: &'a Run, selection: &'a Selection, all: bool) -> Self {
-        Self {
+    pub(crate) fn new(run: &'a Run, selection: &'a Selection, all: bool) -> Result<Self> {
+        Ok(Self {
             run,
+            settings: run.settings()?,
+            worktrees: run.other_worktrees(),
+            risky: Vec::new(),
             ignored: Ignored::new(run),
             selection,
             all,
             omitted: BTreeMap::new(),
-        }
+        })
     }
 
     /// Returns whether a changed file is shown. If it is selected but not shown, it is counted.
-    pub(crate) fn shows(&mut self, path: &Path) -> bool {
+    pub(crate) fn shows(&mut self, change: &Change) -> bool {
+        let path = change.path.as_path();
         if !self.selection.has(path) || self.all {
             return self.selection.has(path);
         }
@@ -78,12 +88,17 @@ impl<'a> Filter<'a> {
         };
         // Naming a path in a group asks for it. The project may itself be in the home folder.
         let is_named = |top: &PathBuf| {
-            path.starts_with(top) && top.starts_with(&group) && *top != self.run.state.project
+            path.starts_with(top)
+                && top.starts_with(&group)
+                && *top != self.run.state.project
+                && !self.worktrees.contains(top)
         };
         if self.selection.0.iter().any(is_named) {
             return true;
         }
-        if !reason.is_empty() {
+        if self.run.warning(self.settings, change).is_some() {
+            self.risky.push(change.clone());
+        } else if !reason.is_empty() {
             *self.omitted.entry((group, reason)).or_default() += 1;
         }
         false
@@ -93,10 +108,12 @@ impl<'a> Filter<'a> {
     /// mentioned.
     fn group_of(&mut self, path: &Path) -> Option<(PathBuf, &'static str)> {
         let (project, home) = (&self.run.state.project, &self.run.places.home);
-        let runs_programs = |above: &&Path| above.ends_with("hooks") || above.ends_with("config");
-        let tree = path
-            .starts_with(project)
-            .then(|| self.ignored.tree_of(path, false));
+        let is_work = self
+            .worktrees
+            .iter()
+            .chain([project])
+            .any(|top| path.starts_with(top));
+        let tree = is_work.then(|| self.ignored.tree_of(path, false));
         // If git cannot say what it tracks, the file is shown, and the list of commits has the reason.
         let tree = tree
             .and_then(|tree| tree.ok()?)
@@ -110,7 +127,7 @@ impl<'a> Filter<'a> {
                 tree
             }
             Some(git)
-                if path.starts_with(project)
+                if is_work
                     || self
                         .run
                         .state
@@ -118,24 +135,24 @@ impl<'a> Filter<'a> {
                         .get(git)
                         .is_some_and(|it| it.pin.is_some()) =>
             {
-                let own = path
-                    .ancestors()
-                    .take_while(|above| *above != git)
-                    .find(runs_programs);
-                Some(own.map_or((git.to_owned(), ""), |own| {
-                    (
-                        own.to_owned(),
-                        "git runs what this names; look at it before you keep",
-                    )
-                }))
+                Some((git.to_owned(), ""))
             }
-            _ if path.starts_with(project) => tree,
+            _ if is_work => tree,
             _ if path.starts_with(home) => Some((home.clone(), "in the home folder")),
             _ => Some((path.iter().take(2).collect(), "outside the project")),
         }
     }
 
-    pub(crate) fn omitted(self) -> Vec<Omitted> {
+    pub(crate) fn omitted(self) -> Result<Vec<Omitted>> {
+        let risky = self
+            .run
+            .warnings_of(&self.risky)?
+            .into_iter()
+            .map(|it| Omitted {
+                path: self.run.shown(it.path),
+                files: it.changes.len() as u64,
+                reason: format!("{}; look at it before you keep", it.text),
+            });
         let group = |((path, reason), files): ((PathBuf, &str), u64)| Omitted {
             path: self.run.shown(&path),
             files,
@@ -145,25 +162,27 @@ impl<'a> Filter<'a> {
             .omitted
             .into_iter()
             .partition(|((path, _), _)| path.starts_with(&self.run.state.project));
-        inside.into_iter().chain(outside).map(group).collect()
+        Ok(risky
+            .chain(inside.into_iter().chain(outside).map(group))
+            .collect())
     }
 }
 
 impl Run {
     pub(crate) fn review(&self, options: &DiffOptions) -> Result<Review> {
-        let paths: Vec<_> = options.paths.iter().map(|path| path.0.clone()).collect();
-        let selection = self.selection(&paths)?;
+        let selection = self.selection(&options.paths)?;
         let (mut filter, mut review) = (
-            Filter::new(self, &selection, options.all),
+            Filter::new(self, &selection, options.all)?,
             Review::default(),
         );
+        // The link of a new worktree stands for its creation.
         let selected = self
             .state
             .stage
             .changes()
-            .filter(|change| selection.has(&change.path));
+            .filter(|change| selection.has(&change.path) || change.path.ends_with(".git"));
         for change in self.effective_changes(selected)? {
-            if change.is_of_file() && filter.shows(&change.path) {
+            if change.is_of_file() && filter.shows(&change) {
                 review.files.extend(self.diffs(
                     &change.path,
                     sides(&self.contents, &change),
@@ -171,7 +190,7 @@ impl Run {
                 )?);
             }
         }
-        review.omitted = filter.omitted();
+        review.omitted = filter.omitted()?;
         if selection.has(&self.state.project) {
             review.add_commits(self, "");
         }
@@ -191,7 +210,10 @@ impl Run {
         }
         let whole = |path: &AnyPath| self.places.whole(&self.state.project, &path.0);
         let selection = Selection(options.paths.iter().map(whole).collect());
-        let mut filters = [self, other].map(|run| Filter::new(run, &selection, options.all));
+        let mut filters = [
+            Filter::new(self, &selection, options.all)?,
+            Filter::new(other, &selection, options.all)?,
+        ];
         let (mut review, mut paths) = (Review::default(), BTreeSet::new());
         for run in [self, other] {
             paths.extend(
@@ -214,7 +236,11 @@ impl Run {
             if !side(0)
                 .equals(side(1), &path)
                 .could_not("compare a file", &path)?
-                && filter.shows(&path)
+                && entries
+                    .iter()
+                    .flatten()
+                    .next()
+                    .is_some_and(|it| filter.shows(&it.change_at(&path)))
             {
                 review
                     .files
@@ -222,10 +248,11 @@ impl Run {
             }
         }
         let [mut first, second] = filters;
+        first.risky.extend(second.risky);
         for (group, files) in second.omitted {
             *first.omitted.entry(group).or_default() += files;
         }
-        review.omitted = first.omitted();
+        review.omitted = first.omitted()?;
         for run in [self, other] {
             review.add_commits(run, &format!("{}: ", run.name));
         }

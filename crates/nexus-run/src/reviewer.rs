@@ -9,9 +9,10 @@ use nexus_kernel::{Error, Result};
 use crate::diff::{FileDiff, sides};
 use crate::dropping::{Dropped, check_not_empty, parents_of};
 use crate::failure::Context;
-use crate::file_state::{FileState, Stamp, is_directory};
+use crate::file_state::{self, FileState, Stamp, is_directory};
 use crate::keep::{KeepOptions, OnConflict, Outcome};
-use crate::paths::readable;
+use crate::paths::{AnyPath, readable};
+use crate::requests::{Reply, Request};
 use crate::review::{Filter, Review};
 use crate::run::{Run, Selection};
 use crate::runs::Runs;
@@ -84,30 +85,6 @@ impl Reviewer {
         Ok(())
     }
 
-    /// The journal's stamp will not do, because even a dry run writes to the journal.
-    fn version(&self) -> String {
-        let (state, mut hasher) = (&self.run.state, DefaultHasher::new());
-        for (path, entry) in state.stage.entries() {
-            (path, format!("{:?}", entry.now)).hash(&mut hasher);
-        }
-        format!("{}-{:x}", state.points.len(), hasher.finish())
-    }
-
-    /// Checks that the run is as it was in the overview with this version.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Conflict` if it is not.
-    pub fn check_version(&mut self, seen: &str) -> Result<()> {
-        self.refresh()?;
-        match self.version() == seen {
-            true => Ok(()),
-            false => Err(Error::conflict(
-                "the run has changed since you reviewed it; reload the page, and review it again",
-            )),
-        }
-    }
-
     /// Returns the staged path that is shown as `name`. Any other name is taken as a typed path.
     fn path_of(&self, name: &str) -> Result<PathBuf> {
         match self.paths.get(name).map(Vec::as_slice) {
@@ -121,16 +98,20 @@ impl Reviewer {
         }
     }
 
-    /// Locks the run, and resolves names against its present state.
-    fn take(&mut self, names: &[String]) -> Result<(Run, Vec<PathBuf>)> {
-        let run = self.runs.take(&self.run.name)?;
+    /// Resolves names against the present state of the run.
+    fn paths_of(&mut self, names: &[String]) -> Result<Vec<AnyPath>> {
         self.refresh()?;
-        let paths = names
-            .iter()
-            .map(|name| self.path_of(name))
-            .collect::<Result<Vec<_>>>()?;
-        check_not_empty(&paths)?;
-        Ok((run, paths))
+        let paths = names.iter().map(|name| self.path_of(name).map(AnyPath));
+        let paths = paths.collect::<Result<Vec<_>>>()?;
+        check_not_empty(&paths).map(|()| paths)
+    }
+
+    fn ask(&self, request: Request, seen: Option<String>) -> Result<Reply> {
+        let request = match seen {
+            Some(version) => Request::IfUnchanged(version, Box::new(request)),
+            None => request,
+        };
+        self.runs.ask(&self.run.name, &request)
     }
 
     /// Lists the files that `nexus run diff` shows, or with `all`, every changed file.
@@ -141,7 +122,8 @@ impl Reviewer {
     pub fn overview(&mut self, all: bool) -> Result<Overview> {
         self.refresh()?;
         let (run, everything) = (&self.run, Selection(BTreeSet::new()));
-        let (mut filter, mut files) = (Filter::new(run, &everything, all), Vec::new());
+        let version = run.version()?;
+        let (mut filter, mut files) = (Filter::new(run, &everything, all)?, Vec::new());
         for change in run.effective_changes(run.state.stage.changes())? {
             let modes =
                 [&change.from, &change.to].map(|it| it.as_ref().and_then(FileState::git_mode));
@@ -151,18 +133,18 @@ impl Reviewer {
                 [_, None] => Mark::Deleted,
                 _ => Mark::Modified,
             };
-            if filter.shows(&change.path) {
+            if filter.shows(&change) {
                 files.push((mark, run.shown(&change.path)));
             }
         }
         let mut review = Review {
-            omitted: filter.omitted(),
+            omitted: filter.omitted()?,
             ..Review::default()
         };
         review.add_commits(run, "");
         Ok(Overview {
             name: run.name.clone(),
-            version: self.version(),
+            version,
             folder: readable(&run.state.project),
             running: self.runs.is_running(&run.name),
             may_be_torn: run.may_be_torn(),
@@ -178,12 +160,25 @@ impl Reviewer {
     /// Returns `NotFound` if no such file is staged.
     pub fn diffs(&mut self, name: &str) -> Result<Vec<FileDiff>> {
         self.refresh()?;
-        let (run, path) = (&self.run, self.path_of(name)?);
-        let change = run
-            .state
-            .stage
-            .get(&path)
-            .map(|entry| entry.change_at(&path));
+        let (run, mut path) = (&self.run, self.path_of(name)?);
+        if path.is_relative() {
+            path = run.places.whole(&run.state.project, &path);
+        }
+        let change = match run
+            .new_worktrees()
+            .iter()
+            .any(|(_, it)| path.starts_with(&it.work_tree))
+        {
+            true => run
+                .effective_changes(run.state.stage.changes())?
+                .into_iter()
+                .find(|it| it.path == path),
+            false => run
+                .state
+                .stage
+                .get(&path)
+                .map(|entry| entry.change_at(&path)),
+        };
         let Some(change) = change.filter(Change::is_of_file) else {
             let message = "the run has no changes to this file; reload the list of changes";
             return Err(Error::not_found(message).with("path", name));
@@ -196,14 +191,15 @@ impl Reviewer {
     ///
     /// # Errors
     ///
-    /// Returns `Conflict` while a command is running, and the errors of [`Run::keep`].
+    /// Returns `Conflict` if the run no longer has the version `seen`, and the errors of [`Run::keep`].
     pub fn keep(
         &mut self,
         names: &[String],
         on_conflict: OnConflict,
         dry_run: bool,
+        seen: Option<String>,
     ) -> Result<Outcome> {
-        let (mut run, mut paths) = self.take(names)?;
+        let (mut paths, run) = (self.paths_of(names)?, &self.run);
         let (selection, stage) = (run.selection(&paths)?, &run.state.stage);
         for above in parents_of(&selection.0) {
             let is_removed = stage.get(&above).is_some_and(|entry| entry.now.is_none())
@@ -211,24 +207,53 @@ impl Reviewer {
                     is_directory(entry.before.as_ref()) || selection.has(path)
                 });
             if is_removed {
-                paths.push(above);
+                paths.push(AnyPath(above));
             }
         }
-        run.keep(&KeepOptions {
+        let options = KeepOptions {
             paths,
             on_conflict,
             dry_run,
             ..KeepOptions::default()
-        })
+        };
+        match self.ask(Request::Keep(options), seen)? {
+            Reply::Outcome(outcome) => Ok(outcome),
+            other => Err(other.unexpected()),
+        }
     }
 
     /// Discards the changes at and below some paths.
     ///
     /// # Errors
     ///
-    /// Returns `Conflict` while a command is running, and the errors of [`Run::drop_paths`].
-    pub fn drop_paths(&mut self, names: &[String]) -> Result<Dropped> {
-        let (mut run, paths) = self.take(names)?;
-        run.drop_paths(&paths)
+    /// Returns `Conflict` if the run no longer has the version `seen`, and `NotFound` if a path has no changes.
+    pub fn drop_paths(&mut self, names: &[String], seen: Option<String>) -> Result<Dropped> {
+        let paths = self.paths_of(names)?;
+        match self.ask(Request::Drop(paths), seen)? {
+            Reply::Dropped(dropped) => Ok(dropped),
+            other => Err(other.unexpected()),
+        }
+    }
+}
+
+impl Run {
+    /// Returns a value that changes with the run's work. The journal's stamp will not do, because a dry run and an
+    /// idle agent write to the journal, and most writes to a file do not.
+    pub(crate) fn version(&self) -> Result<String> {
+        let (settings, mut hasher) = (self.settings()?, DefaultHasher::new());
+        for (path, entry) in self
+            .state
+            .stage
+            .entries()
+            .filter(|it| self.fate(settings, it.0).is_reviewed())
+        {
+            let file = entry
+                .now
+                .as_ref()
+                .and_then(|it| self.contents.metadata(it.content()?).ok());
+            let written = file.map(|it| (it.len(), file_state::changed(&it)));
+            (path, format!("{:?}", entry.now), written).hash(&mut hasher);
+        }
+        Ok(format!("{:x}", hasher.finish()))
     }
 }

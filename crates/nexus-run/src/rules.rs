@@ -12,14 +12,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::paths::{self, parent, resolved};
 
+pub(crate) mod agents;
 mod aliases;
+pub(crate) mod hosts;
 mod links;
 mod mounts;
+mod patterns;
 pub(crate) mod settings;
 mod sources;
 mod windows;
 
-pub(crate) use sources::{load, remember, remember_host};
+pub(crate) use sources::{hide, load, remember, remember_host};
 use windows::IgnoredCase;
 
 /// What a command may do with a path.

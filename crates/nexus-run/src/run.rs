@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -17,10 +18,13 @@ use crate::journal::{self, FORMAT, Fork, Journal, Line, Record};
 use crate::network::traffic::{self, Traffic};
 use crate::paths::{AnyPath, Places};
 use crate::rules::Rule;
+use crate::rules::settings::Settings;
 use crate::stage::{Change, Entry, Set, Stage};
 
 pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const CONTENTS: &str = "contents";
+/// The label of the point that still has dropped changes.
+pub(crate) const BEFORE_DROPPING: &str = "before dropping";
 
 /// A run, in the state that its journal had when it was opened.
 pub struct Run {
@@ -29,7 +33,10 @@ pub struct Run {
     pub(crate) places: Places,
     pub(crate) contents: Contents,
     pub(crate) state: State,
+    /// Whether this process is serving the run to a command.
+    pub(crate) is_live: bool,
     journal: Journal,
+    settings: OnceLock<Arc<Settings>>,
 }
 
 /// A checkpoint that a run can go back to. Point 0 is the start of the run.
@@ -46,7 +53,7 @@ pub struct Point {
 /// The state that results from applying the journal's records.
 #[derive(Default)]
 pub(crate) struct State {
-    format: u32,
+    pub(crate) format: u32,
     pub(crate) project: PathBuf,
     pub(crate) fork: Option<Fork>,
     pub(crate) begun: i64,
@@ -72,6 +79,8 @@ pub(crate) struct State {
     pub(crate) points: Vec<Point>,
     /// The keeps that can be undone, oldest first.
     pub(crate) keeps: Vec<Keep>,
+    /// The steps of each saving of agents' state, oldest first.
+    pub(crate) saves: Vec<Vec<Change>>,
     /// The steps of a keep or an undo that has started but not finished.
     pub(crate) unfinished: Vec<Change>,
     /// The time since which changes to the real files may have gone unnoticed by the run.
@@ -85,6 +94,10 @@ pub(crate) struct Happened {
     pub(crate) is_open: bool,
     pub(crate) traffic: Vec<Traffic>,
     pub(crate) notices: Vec<String>,
+    /// The agents whose conversations were saved.
+    pub(crate) saved: BTreeSet<String>,
+    /// The files with tokens that were read, with the programs that read them.
+    pub(crate) read: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
 pub(crate) enum Activity {
@@ -100,6 +113,8 @@ pub(crate) struct Keep {
     released: Option<Vec<(PathBuf, Entry)>>,
     /// The number of points at the time of the keep.
     points: usize,
+    /// The number of the command that was running.
+    pub(crate) command: Option<usize>,
 }
 
 impl Keep {
@@ -138,9 +153,26 @@ impl State {
             Record::Controlled { controls, .. } => self.controls.extend(*controls),
             Record::Connected { traffic } => self.add_traffic(&traffic, at),
             Record::Notice { text } => {
-                self.in_all.notices.retain(|earlier| *earlier != text);
-                self.in_all.notices.push(text.clone());
-                self.in_last.notices.push(text);
+                for happened in [&mut self.in_all, &mut self.in_last] {
+                    happened.notices.retain(|earlier| *earlier != text);
+                    happened.notices.push(text.clone());
+                }
+            }
+            Record::Read { by, path } => {
+                for Happened { read, .. } in [&mut self.in_all, &mut self.in_last] {
+                    let readers = read.entry(path.clone()).or_default();
+                    readers.insert(by.name.clone());
+                }
+            }
+            Record::Saved {
+                steps,
+                sets,
+                agents,
+            } => {
+                self.in_all.saved.extend(agents.clone());
+                self.in_last.saved.extend(agents);
+                self.saves.push(steps);
+                sets.into_iter().for_each(|set| self.stage.set(set, at));
             }
             Record::Left { status } => {
                 self.entered = None;
@@ -164,14 +196,7 @@ impl State {
                 });
                 self.stage.mark_point();
             }
-            Record::Keeping { steps } => {
-                let unfinished = self.keeps.pop_if(|keep| keep.released.is_none());
-                let mut keep = unfinished.unwrap_or_default();
-                steps.iter().for_each(|step| keep.add(step.clone()));
-                keep.points = self.points.len();
-                self.keeps.push(keep);
-                self.unfinished = steps;
-            }
+            Record::Keeping { steps } => self.begin_keep(steps),
             Record::Kept { paths, rest } => self.release(paths, rest, at),
             Record::Undoing { steps } => self.unfinished = steps,
             Record::Undone => self.restage_last_keep(at),
@@ -201,6 +226,16 @@ impl State {
         }
     }
 
+    fn begin_keep(&mut self, steps: Vec<Change>) {
+        let unfinished = self.keeps.pop_if(|keep| keep.released.is_none());
+        let mut keep = unfinished.unwrap_or_default();
+        steps.iter().for_each(|step| keep.add(step.clone()));
+        keep.points = self.points.len();
+        keep.command = self.entered.as_ref().map(|_| self.commands);
+        self.keeps.push(keep);
+        self.unfinished = steps;
+    }
+
     fn release(&mut self, paths: Vec<AnyPath>, rest: Vec<Set>, at: i64) {
         let mut released = Vec::new();
         for AnyPath(path) in paths {
@@ -223,7 +258,15 @@ impl State {
         let Keep {
             steps, released, ..
         } = self.keeps.pop().unwrap_or_default();
-        for (path, mut entry) in released.into_iter().flatten() {
+        let released = released.unwrap_or_default();
+        // A database that is staged again has only its later logs.
+        let is_later_log = |path: &Path| self.stage.unit_of(path) != path;
+        let later_logs: BTreeSet<_> = released
+            .iter()
+            .map(|it| it.0.clone())
+            .filter(|it| is_later_log(it))
+            .collect();
+        for (path, mut entry) in released {
             // The state that a repository was pinned in stays the base of its next keep.
             let is_pinned =
                 entry.pin.is_some() || entry.is_untouched() || self.stage.is_pinned(&path);
@@ -239,6 +282,8 @@ impl State {
             }
             if let Some(later) = self.stage.get(&path) {
                 entry.now = later.now.clone();
+            } else if later_logs.contains(&path) {
+                entry.now = None;
             }
             self.stage.set(Set(path, Some(entry)), at);
         }
@@ -276,7 +321,9 @@ impl Run {
             places: places.clone(),
             contents,
             state,
+            is_live: false,
             journal,
+            settings: OnceLock::new(),
         })
     }
 
@@ -308,6 +355,14 @@ impl Run {
                 .entered
                 .as_ref()
                 .is_some_and(|boot| *boot != clock::boot())
+    }
+
+    pub(crate) fn settings(&self) -> Result<&Arc<Settings>> {
+        if let Some(settings) = self.settings.get() {
+            return Ok(settings);
+        }
+        let loaded = Settings::load(&self.places, &self.state.project)?;
+        Ok(self.settings.get_or_init(|| Arc::new(loaded)))
     }
 
     pub(crate) fn journal(&self) -> &Journal {
@@ -387,9 +442,9 @@ impl Run {
     }
 
     /// Converts paths that the user typed to absolute paths. Each must contain a change.
-    pub(crate) fn selection(&self, typed: &[PathBuf]) -> Result<Selection> {
+    pub(crate) fn selection(&self, typed: &[AnyPath]) -> Result<Selection> {
         let mut tops = BTreeSet::new();
-        for typed in typed {
+        for AnyPath(typed) in typed {
             // A staged path is exact, even below a real link that the run has replaced.
             let top = match self.state.stage.get(typed) {
                 Some(_) => typed.clone(),
@@ -401,6 +456,9 @@ impl Run {
                 let message = "the run has no changes at this path; give a path as `nexus run show` \
                      prints it";
                 return Err(Error::not_found(message).with("path", typed.display()));
+            }
+            if top == self.state.project {
+                tops.extend(self.new_worktrees().into_iter().map(|(_, it)| it.work_tree));
             }
             tops.insert(top);
         }

@@ -23,6 +23,7 @@ pub(crate) mod cgroup;
 pub(crate) mod channel;
 mod commands;
 mod inside;
+mod jobs;
 pub(crate) mod layout;
 mod mounts;
 mod netlink;
@@ -110,11 +111,11 @@ impl Sandbox {
     }
 
     /// Waits for the command and returns its exit status, as a shell would report it.
-    /// `on_waiting` is called if the command has ended and others are still running.
-    pub(crate) fn wait(mut self, on_waiting: impl Fn()) -> Result<u8> {
+    /// `report` gets what process 1 says meanwhile.
+    pub(crate) fn wait(mut self, report: impl Fn(Message)) -> Result<u8> {
         self.receive()?;
-        while let Ok(Some((Message::Waiting, _))) = self.channel.receive() {
-            on_waiting();
+        while let Ok(Some((message, _))) = self.channel.receive() {
+            report(message);
         }
         let status = self
             .launcher

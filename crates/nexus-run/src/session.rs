@@ -20,7 +20,7 @@ use crate::journal::Record;
 use crate::network::Network;
 use crate::network::rules::HostRule;
 use crate::paths::{AnyPath, Places, resolved};
-use crate::rules::settings::{self, Settings};
+use crate::rules::hosts;
 use crate::rules::{self, Access, Rule, Rules};
 use crate::run::Run;
 use crate::sandbox::cgroup::Cgroups;
@@ -30,6 +30,7 @@ use crate::terminal::Terminal;
 use crate::view::View;
 use crate::view::watcher::Watches;
 
+pub(crate) mod job;
 mod joining;
 mod process;
 mod services;
@@ -71,6 +72,22 @@ pub fn pass_on_interrupt(status: u8) {
 }
 
 impl Rule {
+    /// Hides paths from all later commands, by a rule in the user's file. Returns that file.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if a path or the rule file is invalid.
+    pub fn hide(places: &Places, here: &Path, paths: Vec<PathBuf>) -> Result<PathBuf> {
+        let rules = Vec::from_iter(paths.into_iter().map(|path| Self {
+            access: Access::Hidden,
+            path,
+        }));
+        rules::hide(
+            places,
+            &Vec::from_iter(whole(places, here, &rules)?.into_iter().map(|it| it.path)),
+        )
+    }
+
     /// Returns all rules that would apply to a new run in this folder with these flags, with paths
     /// shortened for display.
     ///
@@ -98,7 +115,7 @@ impl HostRule {
     ///
     /// Returns `InvalidArgument` if a rule or rule file is invalid, or the variable of a secret is not set.
     pub fn all(places: &Places, here: &Path, flags: &Controls) -> Result<Vec<Self>> {
-        let (rules, secrets) = settings::network(places, places.project_of(here), flags)?;
+        let (rules, secrets) = hosts::network(places, places.project_of(here), flags)?;
         let written = rules.written();
         if rules.restrict() || !secrets.is_empty() {
             Network::new(rules, &secrets, &[])?;
@@ -210,8 +227,8 @@ impl Session {
     ) -> Result<(Option<Network>, Cgroups)> {
         let mut controls = run.state.controls.clone();
         controls.extend(self.controls.clone());
-        Settings::load(&run.places, &run.state.project)?;
-        let (rules, secrets) = settings::network(&run.places, &run.state.project, &controls)?;
+        run.settings()?;
+        let (rules, secrets) = hosts::network(&run.places, &run.state.project, &controls)?;
         let is_filtered = rules.restrict() || !secrets.is_empty() || !controls.published.is_empty();
         let network = is_filtered
             .then(|| Network::new(rules, &secrets, &controls.published))
@@ -301,7 +318,7 @@ fn open_view(run: Run, rules: Rules) -> Result<(View, Option<OwnedFd>)> {
     let news = watches
         .signal()
         .could_not("watch the real files", &project)?;
-    let mut view = View::new(run, rules, watches);
+    let mut view = View::new(run, rules, watches)?;
     view.hide_outside_commits()
         .could_not("write the run's journal", &folder)?;
     Ok((view, news))
@@ -331,8 +348,8 @@ impl Run {
             filtered,
         })?;
         if layout.limits.memory.is_some() {
-            let text =
-                "no cgroup is available, so the limit of memory applies to each process alone";
+            let text = "no cgroup is available, so the limit of memory applies to each process alone; \
+                `systemd-run --user --scope -p Delegate=yes nexus run ...` provides one";
             self.record(Record::Notice {
                 text: text.to_owned(),
             })?;
@@ -355,12 +372,21 @@ impl Run {
                 text: text.to_owned(),
             })?;
         }
-        let summary = self.summary_since(since)?.with(&self.state.in_last);
-        self.mark(command)?;
-        let flushed = self
-            .contents
+        self.is_live = false;
+        self.contents
             .limit(None)
-            .and_then(|()| self.contents.flush_from(first_content));
+            .could_not("flush the run", self.contents.folder())?;
+        if let Err(error) = self.save_agent_state() {
+            let text = format!(
+                "the agent's conversations are still in the run, and a keep or drop saves them: {error}"
+            );
+            self.record(Record::Notice { text })?;
+        }
+        self.follow_databases()
+            .could_not("compare a database", &self.folder)?;
+        let summary = self.summary_since(since)?.with(self, &self.state.in_last);
+        self.mark(command)?;
+        let flushed = self.contents.flush_from(first_content);
         flushed.could_not("flush the run", self.contents.folder())?;
         self.record_durably(Record::Left { status })?;
         Ok(summary)
@@ -371,6 +397,16 @@ impl Run {
         let stage = &self.state.stage;
         let mut summary = match point == self.state.points.len() {
             true => self.summarize(stage.changes_since_point())?,
+            // What was kept during the command is no longer a change.
+            false
+                if self
+                    .state
+                    .keeps
+                    .last()
+                    .is_some_and(|keep| keep.command == Some(self.state.commands)) =>
+            {
+                self.summarize(stage.changes())?
+            }
             false => {
                 let then = self.stage_when(|then| then.commands == self.state.commands)?;
                 let sets = stage.sets_to(&then);

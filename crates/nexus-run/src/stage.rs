@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use crate::file_state::{Body, Content, FileState, is_directory};
 use crate::git::layout::{Pin, is_state};
 use crate::paths::{self, parent, subtree};
+use crate::sqlite;
 
 /// A changed path. `None` means that nothing exists at the path.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Entry {
     /// The state of the real file when the run first changed the path.
     pub(crate) before: Option<FileState>,
@@ -25,6 +26,15 @@ pub(crate) struct Entry {
     /// Present if the path is a git repository that the run has pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pin: Option<Box<Pin>>,
+    /// Whether the path is an SQLite database, whose real logs the run no longer sees.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) database: bool,
+    /// Whether the path is an agent's state that another program has changed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) foreign: bool,
+    /// Why an agent's state could not be saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unsaved: Option<String>,
 }
 
 impl Entry {
@@ -32,8 +42,7 @@ impl Entry {
         Self {
             before,
             now,
-            stale: false,
-            pin: None,
+            ..Self::default()
         }
     }
 
@@ -87,6 +96,18 @@ impl Change {
             .any(|it| it.git_mode().is_some())
     }
 
+    pub(crate) fn creates_directory(&self) -> bool {
+        self.from.is_none() && is_directory(self.to.as_ref())
+    }
+
+    pub(crate) fn reversed(&self) -> Self {
+        Self {
+            path: self.path.clone(),
+            from: self.to.clone(),
+            to: self.from.clone(),
+        }
+    }
+
     pub(crate) fn creation(path: &Path, to: FileState) -> Self {
         Self {
             path: path.to_owned(),
@@ -96,7 +117,7 @@ impl Change {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Stage {
     entries: BTreeMap<PathBuf, Entry>,
     /// The paths of the entries that have a pin.
@@ -139,6 +160,20 @@ impl Stage {
     pub(crate) fn is_pinned(&self, path: &Path) -> bool {
         let mut repositories = self.pinned.iter();
         repositories.any(|top| path.strip_prefix(top).is_ok_and(is_state))
+    }
+
+    /// Returns the pinned database that a path belongs to, or else the path itself.
+    pub(crate) fn unit_of<'a>(&self, path: &'a Path) -> &'a Path {
+        let is_pinned = |database: &&Path| self.get(database).is_some_and(|it| it.database);
+        sqlite::database_of(path).filter(is_pinned).unwrap_or(path)
+    }
+
+    /// Returns a path, followed by those of its logs if it is a pinned database.
+    pub(crate) fn files_of(&self, unit: &Path) -> Vec<PathBuf> {
+        match self.get(unit).is_some_and(|it| it.database) {
+            true => sqlite::files_of(unit).into(),
+            false => vec![unit.to_owned()],
+        }
     }
 
     /// Returns the names in a directory at or below which there are entries.

@@ -1,6 +1,7 @@
 //! Summarises a run's changes in a few lines, grouping them by directory without hiding the
 //! important ones.
 
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -14,6 +15,7 @@ use crate::network::traffic::Traffic;
 use crate::paths::readable;
 use crate::run::{Happened, Run};
 use crate::stage::Change;
+use crate::warnings::Warning;
 
 /// A directory that needs more lines than its limit is collapsed to one line for each kind of
 /// change.
@@ -47,14 +49,26 @@ pub struct Summary {
     pub hosts: Vec<Traffic>,
     /// Remarks, such as that a limit was reached.
     pub notices: Vec<String>,
+    /// The files with tokens that were read, each with the programs that read it.
+    #[serde(default)]
+    pub tokens_read: BTreeMap<String, BTreeSet<String>>,
+    /// The agents whose conversations were saved outside the run.
+    #[serde(default)]
+    pub conversations_saved: BTreeSet<String>,
 }
 
 impl Summary {
-    pub(crate) fn with(self, happened: &Happened) -> Self {
+    pub(crate) fn with(self, run: &Run, happened: &Happened) -> Self {
         Self {
             network_is_open: happened.is_open,
             hosts: happened.traffic.clone(),
-            notices: happened.notices.clone(),
+            notices: [happened.notices.clone(), self.notices].concat(),
+            tokens_read: happened
+                .read
+                .iter()
+                .map(|(path, by)| (run.shown(path), by.clone()))
+                .collect(),
+            conversations_saved: happened.saved.clone(),
             ..self
         }
     }
@@ -86,7 +100,7 @@ pub struct Line {
     pub bytes: u64,
     /// For a text file, the numbers of added and removed lines.
     pub lines: Option<(usize, usize)>,
-    /// A note on a changed type, mode or owner, or the target of a link.
+    /// A warning, a note on a changed type, mode or owner, or the target of a link.
     pub remark: Option<String>,
     /// Whether the path is outside the project.
     pub outside: bool,
@@ -146,7 +160,7 @@ impl Run {
     pub fn summary(&self) -> Result<Summary> {
         Ok(self
             .summarize(self.state.stage.changes())?
-            .with(&self.state.in_all))
+            .with(self, &self.state.in_all))
     }
 
     /// Returns the remarks since the last command that did not join another one started.
@@ -155,12 +169,14 @@ impl Run {
         &self.state.in_last.notices
     }
 
+    /// Returns the work among some changes that are sorted by path.
     pub(crate) fn effective_changes(
         &self,
         changes: impl Iterator<Item = Change>,
     ) -> Result<Vec<Change>> {
-        let mut all = Vec::new();
-        for change in changes {
+        let (mut changes, mut all) = (changes.collect(), Vec::new());
+        self.leave_out_agent_state(&mut changes)?;
+        for change in self.without_checked_out_files(changes) {
             if self
                 .contents
                 .matters(&change)
@@ -174,11 +190,7 @@ impl Run {
 
     pub(crate) fn summarize(&self, changes: impl Iterator<Item = Change>) -> Result<Summary> {
         let changes = self.effective_changes(changes)?;
-        let mut lines = Vec::new();
-        for group in self.groups(Path::new("/"), &changes) {
-            lines.push(self.line(&group).could_not("compare a file", &group.path)?);
-        }
-        lines.sort_by_key(|line| line.outside);
+        let lines = self.lines(&changes)?;
         Ok(Summary {
             run: self.name.clone(),
             since: 0,
@@ -196,12 +208,75 @@ impl Run {
                 .map(|path| self.shown(path))
                 .collect(),
             may_be_torn: self.may_be_torn(),
+            notices: Vec::from_iter(
+                self.unknown_state(&changes)?
+                    .map(|it| format!("a drop would discard {it}")),
+            ),
             ..Summary::default()
         })
     }
 
+    fn lines(&self, changes: &[Change]) -> Result<Vec<Line>> {
+        let (warnings, mut lines) = (self.warnings_of(changes)?, Vec::new());
+        let named: HashSet<&Path> = warnings
+            .iter()
+            .flat_map(|it| &it.changes)
+            .map(|it| it.path.as_path())
+            .collect();
+        let above: HashSet<&Path> = named.iter().flat_map(|path| path.ancestors()).collect();
+        let mut rest = Vec::<Change>::new();
+        for change in changes
+            .iter()
+            .rev()
+            .filter(|it| !named.contains(it.path.as_path()))
+        {
+            let is_emptied = above.contains(change.path.as_path())
+                && change.mark() != Mark::Modified
+                && rest
+                    .last()
+                    .is_none_or(|next| !next.path.starts_with(&change.path));
+            rest.extend((!is_emptied).then(|| change.clone()));
+        }
+        rest.reverse();
+        for Warning {
+            path,
+            text,
+            changes,
+        } in warnings
+        {
+            let mark = changes
+                .iter()
+                .map(|it| it.mark())
+                .reduce(|a, b| if a == b { a } else { Mark::Modified });
+            let ending = if changes.len() > 1 { "/**" } else { "" };
+            let group = Group {
+                mark: mark.unwrap_or(Mark::Modified),
+                path: path.to_owned(),
+                ending,
+                changes,
+            };
+            let mut line = self.line(&group).could_not("compare a file", path)?;
+            line.remark = Some(
+                line.remark
+                    .map_or_else(|| text.to_owned(), |remark| format!("{remark}, {text}")),
+            );
+            lines.push(line);
+        }
+        let tops = [self.other_worktrees(), vec![self.state.project.clone()]].concat();
+        for group in self.groups(Path::new("/"), &rest, &tops) {
+            lines.push(self.line(&group).could_not("compare a file", &group.path)?);
+        }
+        lines.sort_by_key(|line| line.outside);
+        Ok(lines)
+    }
+
     /// Groups the changes at and below `top`, which must be sorted by path.
-    fn groups<'a>(&self, top: &Path, changes: &'a [Change]) -> Vec<Group<'a>> {
+    fn groups<'a>(
+        &self,
+        top: &Path,
+        changes: &'a [Change],
+        work_trees: &[PathBuf],
+    ) -> Vec<Group<'a>> {
         let (own, below) = changes.split_at(usize::from(
             changes.first().is_some_and(|first| first.path == top),
         ));
@@ -233,22 +308,27 @@ impl Run {
         let own = groups.len();
         for changes in children {
             let child: PathBuf = changes[0].path.iter().take(depth + 1).collect();
-            groups.extend(self.groups(&child, changes));
+            groups.extend(self.groups(&child, changes, work_trees));
         }
-        if groups.len() - own > self.lines_max(top) {
+        if groups.len() - own > self.lines_max(top, work_trees) {
             let below = groups.split_off(own);
             groups.extend(fold(top, below));
         }
         groups
     }
 
-    fn lines_max(&self, directory: &Path) -> usize {
-        let (project, home) = (&self.state.project, &self.places.home);
+    fn lines_max(&self, directory: &Path, work_trees: &[PathBuf]) -> usize {
+        let tops = || work_trees.iter();
         match () {
-            () if directory == project => LINES_AT_THE_TOP,
-            () if project.starts_with(directory) || home.starts_with(directory) => usize::MAX,
+            () if tops().any(|top| top == directory) => LINES_AT_THE_TOP,
+            () if tops()
+                .chain([&self.places.home])
+                .any(|top| top.starts_with(directory)) =>
+            {
+                usize::MAX
+            }
             () if directory.ends_with(".git") => 1,
-            () if directory.starts_with(project) => LINES_IN_THE_PROJECT,
+            () if tops().any(|top| directory.starts_with(top)) => LINES_IN_THE_PROJECT,
             () => LINES_ELSEWHERE,
         }
     }
@@ -280,14 +360,9 @@ impl Run {
     }
 }
 
-/// Collapses groups into one for each kind of change. Git hooks and git's configuration keep their
-/// own lines, because they can make git run programs.
-fn fold<'a>(top: &Path, groups: Vec<Group<'a>>) -> Vec<Group<'a>> {
-    let runs_programs = |group: &Group<'_>| {
-        let mut above = group.path.ancestors();
-        above.any(|path| path.ends_with(".git/hooks") || path.ends_with(".git/config"))
-    };
-    let (mut folded, mut rest): (Vec<_>, Vec<_>) = groups.into_iter().partition(runs_programs);
+/// Collapses groups into one for each kind of change.
+fn fold<'a>(top: &Path, mut rest: Vec<Group<'a>>) -> Vec<Group<'a>> {
+    let mut folded = Vec::new();
     for mark in [Mark::Modified, Mark::Deleted, Mark::Added] {
         let alike: Vec<_> = rest.extract_if(.., |group| group.mark == mark).collect();
         if alike.len() > 1 {

@@ -4,7 +4,7 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write, stdin, stdout};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -16,6 +16,11 @@ use rustix::termios::{self, OptionalActions, QueueSelector, Termios};
 
 use crate::rules::Access;
 
+/// How long a shell may take to claim the terminal from a job that has stopped.
+const HANDOVER: Duration = Duration::from_secs(1);
+/// How often a suspended run checks whether it is in the foreground again.
+const CHECK: Duration = Duration::from_millis(200);
+
 pub(crate) struct Terminal {
     master: File,
     /// The original settings of the user's terminal.
@@ -24,6 +29,8 @@ pub(crate) struct Terminal {
     exclusive_use: Mutex<()>,
     /// How long a prompt waits for an answer.
     patience: Duration,
+    /// When the user's terminal was given back to the shell, as long as the shell has it.
+    suspended: Mutex<Option<Instant>>,
 }
 
 /// The command's side of the pseudo-terminal.
@@ -39,8 +46,19 @@ pub(crate) struct Answer {
 }
 
 /// Returns whether standard input is a terminal and this process is in its foreground group.
+#[expect(
+    unsafe_code,
+    reason = "the safe wrappers cannot return 0, a group outside this PID namespace"
+)]
 pub(crate) fn is_in_foreground() -> bool {
-    termios::tcgetpgrp(stdin()) == Ok(rustix::process::getpgrp())
+    // SAFETY: neither call accesses memory.
+    unsafe { libc::tcgetpgrp(libc::STDIN_FILENO) == libc::getpgrp() }
+}
+
+fn make_raw(found: &Termios) -> io::Result<()> {
+    let mut raw = found.clone();
+    raw.make_raw();
+    Ok(termios::tcsetattr(stdin(), OptionalActions::Drain, &raw)?)
 }
 
 impl Terminal {
@@ -60,22 +78,52 @@ impl Terminal {
         };
         let found = termios::tcgetattr(stdin())?;
         termios::tcsetattr(&slave.file, OptionalActions::Now, &found)?;
-        let mut raw = found.clone();
-        raw.make_raw();
-        termios::tcsetattr(stdin(), OptionalActions::Drain, &raw)?;
+        make_raw(&found)?;
         let terminal = Self {
             master: master.into(),
             found,
             exclusive_use: Mutex::new(()),
             patience,
+            suspended: Mutex::new(None),
         };
         terminal.resize();
         Ok(Some((terminal, slave)))
     }
 
     pub(crate) fn restore(&self) {
-        // Ignore errors, because the terminal may have been closed.
-        let _ = termios::tcsetattr(stdin(), OptionalActions::Drain, &self.found);
+        if !self.is_suspended() && is_in_foreground() {
+            // Ignore errors, because the terminal may have been closed.
+            let _ = termios::tcsetattr(stdin(), OptionalActions::Drain, &self.found);
+        }
+    }
+
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.suspended.lock().is_some()
+    }
+
+    /// Gives the user's terminal back to the shell, after the command has stopped.
+    pub(crate) fn suspend(&self) {
+        // A full-screen program has just left its screen, which must be shown before the shell's prompt.
+        let started = Instant::now();
+        while is_readable(self.master.as_fd(), Duration::ZERO) && started.elapsed() < HANDOVER {
+            std::thread::yield_now();
+        }
+        let _floor = self.exclusive_use.lock();
+        self.restore();
+        *self.suspended.lock() = Some(Instant::now());
+        // This process catches the signal, and may always send it to itself.
+        let _ = rustix::process::kill_current_process_group(rustix::process::Signal::TSTP);
+    }
+
+    /// Takes the user's terminal again if this process is in its foreground. Returns whether it did.
+    pub(crate) fn resume(&self) -> bool {
+        let is_resumed = self
+            .suspended
+            .lock()
+            .take_if(|_| is_in_foreground() && make_raw(&self.found).is_ok())
+            .is_some();
+        self.resize();
+        is_resumed
     }
 
     pub(crate) fn resize(&self) {
@@ -83,12 +131,37 @@ impl Terminal {
             .and_then(|size| termios::tcsetwinsize(&self.master, size));
     }
 
+    /// Forwards input until it ends or `ended` is closed. `wake` continues a stopped command: no signal does that if
+    /// there is no shell with job control.
+    pub(crate) fn relay_input(&self, ended: BorrowedFd<'_>, wake: impl Fn()) {
+        let (input, check) = (stdin(), Timespec::try_from(CHECK).ok());
+        loop {
+            if self
+                .suspended
+                .lock()
+                .is_some_and(|since| since.elapsed() > HANDOVER)
+                && self.resume()
+            {
+                wake();
+            }
+            let mut files =
+                [ended, input.as_fd()].map(|file| PollFd::from_borrowed_fd(file, PollFlags::IN));
+            let watched = if self.is_suspended() { 1 } else { 2 };
+            let polled = rustix::io::retry_on_intr(|| poll(&mut files[..watched], check.as_ref()));
+            if polled.is_err() || !files[0].revents().is_empty() || !self.pass_input() {
+                return;
+            }
+        }
+    }
+
     /// Forwards the available input to the command. Returns false at the end of the input.
-    pub(crate) fn relay_input(&self) -> bool {
+    fn pass_input(&self) -> bool {
         let mut typed = [0; 1024];
         let exclusive_use = self.exclusive_use.lock();
         // A prompt may have consumed the input.
-        let length = read_within(Duration::ZERO, &mut typed);
+        let length = (!self.is_suspended())
+            .then(|| read_within(Duration::ZERO, &mut typed))
+            .flatten();
         drop(exclusive_use);
         match length {
             None => true,
@@ -117,6 +190,10 @@ impl Terminal {
 
     /// Prompts the user. Returns `None` if no answer arrives in time.
     pub(crate) fn ask(&self, question: &str) -> Option<Answer> {
+        let asked = Instant::now();
+        while self.is_suspended() {
+            std::thread::park_timeout(self.patience.checked_sub(asked.elapsed())?.min(CHECK));
+        }
         let _floor = self.exclusive_use.lock();
         // Discard earlier input, so that it is not taken as the answer.
         let _ = termios::tcflush(stdin(), QueueSelector::IFlush);
@@ -153,10 +230,15 @@ fn show(bytes: &[u8]) {
 
 /// Reads input. Returns `None` on a timeout and 0 at the end of the input.
 fn read_within(wait: Duration, into: &mut [u8]) -> Option<usize> {
-    let (input, wait) = (stdin(), Timespec::try_from(wait).ok()?);
-    let mut ready = [PollFd::from_borrowed_fd(input.as_fd(), PollFlags::IN)];
-    let is_ready = rustix::io::retry_on_intr(|| poll(&mut ready, Some(&wait))) != Ok(0);
-    is_ready.then(|| rustix::io::read(&input, into).unwrap_or(0))
+    is_readable(stdin().as_fd(), wait).then(|| rustix::io::read(stdin(), into).unwrap_or(0))
+}
+
+fn is_readable(file: BorrowedFd<'_>, wait: Duration) -> bool {
+    let (mut ready, wait) = (
+        [PollFd::from_borrowed_fd(file, PollFlags::IN)],
+        Timespec::try_from(wait).ok(),
+    );
+    rustix::io::retry_on_intr(|| poll(&mut ready, wait.as_ref())) != Ok(0)
 }
 
 /// Reads a line with echo and backspace, which a raw terminal lacks. Returns `None` on Ctrl-C or a

@@ -17,22 +17,24 @@ use fuser::{Errno, FileAttr};
 
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
 use crate::files::real;
-use crate::git;
 use crate::journal::Record;
 use crate::paths::parent;
-use crate::requests::RequestHandler;
+use crate::rules::settings::Settings;
 use crate::rules::{Access, Rules, Verdict};
 use crate::run::Run;
-use crate::stage::Set;
+use crate::{git, sqlite};
 
+mod agents;
 mod attributes;
 mod callers;
 mod changing;
+mod databases;
 mod filesystem;
 mod listing;
 mod nodes;
 mod prefetching;
 mod repositories;
+mod requests;
 pub(crate) mod watcher;
 
 pub(crate) use filesystem::ViewFilesystem;
@@ -46,6 +48,8 @@ use watcher::{Outdated, Watches};
 /// How long the kernel may cache entries of watched directories, and of unwatched ones.
 const WATCHED: Duration = Duration::from_secs(3600);
 const UNWATCHED: Duration = Duration::from_secs(1);
+/// Files with tokens are not cached, so that the view learns of every reader.
+const UNCACHED: Duration = Duration::ZERO;
 
 const OPEN_FILES_MAX: usize = 256;
 const REFUSALS_MAX: usize = 1000;
@@ -58,6 +62,7 @@ pub(crate) const NEVER_SHOWN: [&str; 3] = ["/proc", "/sys", "/dev"];
 pub(crate) struct View {
     pub(crate) run: Run,
     rules: Rules,
+    settings: Arc<Settings>,
     nodes: Nodes,
     watches: Watches,
     owners: Owners,
@@ -73,6 +78,14 @@ pub(crate) struct View {
     refused: HashSet<PathBuf>,
     /// The invalidations that have not been sent to the kernel yet.
     outdated: Vec<Outdated>,
+    /// The inodes whose attributes the kernel must forget before the current request is answered.
+    resized: Vec<Ino>,
+    /// The logins that have changed and are not saved yet.
+    renewals: HashSet<PathBuf>,
+    /// The time since which the command may have missed changes to the real files.
+    looking_since: i64,
+    /// The real files that were kept or saved since then, just as the command wrote them.
+    kept: HashMap<PathBuf, Stamp>,
 }
 
 /// The reason why a request did not complete.
@@ -128,8 +141,12 @@ impl VisibleEntry {
 type Cached<T> = (T, Duration);
 
 impl View {
-    pub(crate) fn new(run: Run, rules: Rules, watches: Watches) -> Self {
-        Self {
+    pub(crate) fn new(mut run: Run, rules: Rules, watches: Watches) -> nexus_kernel::Result<Self> {
+        run.is_live = true;
+        Ok(Self {
+            settings: Arc::clone(run.settings()?),
+            looking_since: run.state.looking_since,
+            kept: HashMap::new(),
             refused: run.state.refused.iter().cloned().collect(),
             run,
             rules,
@@ -143,7 +160,9 @@ impl View {
             open: HashMap::new(),
             listings: HashMap::new(),
             outdated: Vec::new(),
-        }
+            resized: Vec::new(),
+            renewals: HashSet::new(),
+        })
     }
 
     fn verdict<'a>(&self, path: &'a Path) -> Verdict<'a> {
@@ -157,7 +176,10 @@ impl View {
     fn permit(&mut self, path: &Path, need: RequiredAccess) -> Done<()> {
         let Verdict { access, from } = self.verdict(path);
         let errno = match (access, need) {
-            (Access::Allow, RequiredAccess::Change) => return Ok(self.pin_repository_of(path)?),
+            (Access::Allow, RequiredAccess::Change) => {
+                self.pin_repository_of(path)?;
+                return Ok(self.pin_database_of(path)?);
+            }
             (Access::Allow | Access::ReadOnly, RequiredAccess::Read) => return Ok(()),
             // The directory can be listed, and shows only its visible entries.
             (Access::Hidden, RequiredAccess::Read) if self.rules.shows_below(path) => return Ok(()),
@@ -189,13 +211,14 @@ impl View {
             && !NEVER_SHOWN.iter().any(|never| directory.starts_with(never))
     }
 
-    /// Returns whether a real file is one that git in the run must not see.
-    fn is_git_state_outside(&self, path: &Path) -> bool {
-        git::is_lock(path) || self.run.state.stage.is_pinned(path)
+    /// Returns whether a real file is one that git or SQLite in the run must not see.
+    fn is_pinned(&self, path: &Path) -> bool {
+        let stage = &self.run.state.stage;
+        git::is_lock(path) || stage.is_pinned(path) || stage.unit_of(path) != path
     }
 
     fn real(&self, path: &Path) -> io::Result<Option<Metadata>> {
-        match self.shows_real(parent(path)) && !self.is_git_state_outside(path) {
+        match self.shows_real(parent(path)) && !self.is_pinned(path) {
             true => real::metadata(path),
             false => Ok(None),
         }
@@ -253,10 +276,18 @@ impl View {
         let shown = if self.is_hidden(&path) {
             None
         } else {
-            self.at(&path)?
+            match self.at(&path)? {
+                None if self.supply_default(&path)? => self.at(&path)?,
+                shown => shown,
+            }
         };
         let Some(shown) = shown else {
             return Ok((None, lasts));
+        };
+        let lasts = if self.has_tokens(&path) {
+            UNCACHED
+        } else {
+            lasts
         };
         let mut attributes = self.attributes(&path, &shown)?;
         let names = match &shown {
@@ -329,9 +360,9 @@ impl View {
                 let node = self.nodes.get_mut(ino)?;
                 node.read = Some(Stamp::of(&found));
                 let file = real::open(&path)?;
-                if node.lasts != WATCHED {
+                if node.lasts != WATCHED || sqlite::is_database(&path, found.len()) {
                     // Do not cache the descriptor, because a replacement of an unwatched file would
-                    // go unnoticed.
+                    // go unnoticed, and a database would count as open.
                     return Ok(Arc::new(file));
                 }
                 file
@@ -339,6 +370,11 @@ impl View {
             _ => return Err(Errno::ESTALE.into()),
         };
         Ok(self.keep_open(ino, file))
+    }
+
+    /// Returns the stamp that a real file had when the run last read it.
+    fn last_read(&self, path: &Path) -> Option<Stamp> {
+        self.nodes.get(self.nodes.at(path)?).ok()?.read
     }
 
     fn keep_open(&mut self, ino: Ino, file: File) -> Arc<File> {
@@ -359,30 +395,13 @@ impl View {
             Vec::new()
         };
         names.retain(|name| {
-            !staged.contains(name.as_os_str()) && !self.is_git_state_outside(&directory.join(name))
+            !staged.contains(name.as_os_str()) && !self.is_pinned(&directory.join(name))
         });
         for name in staged {
             names.extend(self.at(&directory.join(name))?.map(|_| name.to_owned()));
         }
         names.retain(|name| !self.is_hidden(&directory.join(name)));
         Ok(names)
-    }
-
-    /// Detaches the affected inodes from their paths. Open files keep their old content, and each
-    /// path resolves to a new inode.
-    fn detach(&mut self, sets: &[Set]) {
-        for Set(path, entry) in sets {
-            let old = self.state_at(path).ok().flatten();
-            let will_be_directory = match entry {
-                Some(entry) => is_directory(entry.now.as_ref()),
-                None => real::is_directory(path),
-            };
-            let stays = will_be_directory && is_directory(old.as_ref());
-            self.outdate(path, !stays);
-            if let Some(old) = old.filter(|_| !stays) {
-                self.nodes.unname(path, old);
-            }
-        }
     }
 
     /// Returns the files that must be flushed to make an inode durable in the run.
@@ -403,20 +422,5 @@ impl View {
         }
         files.push(self.run.journal().file().try_clone()?);
         Ok(files)
-    }
-}
-
-impl RequestHandler for View {
-    fn run(&mut self) -> &mut Run {
-        &mut self.run
-    }
-
-    fn will_set(&mut self, sets: &[Set]) {
-        self.repositories = Repositories::default();
-        self.detach(sets);
-    }
-
-    fn freeze(&mut self) {
-        self.fresh.clear();
     }
 }

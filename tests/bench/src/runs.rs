@@ -12,6 +12,7 @@ use crate::mount::subjects::{Running, Subjects};
 use crate::report::{Report, time};
 use crate::zone::{folder, path};
 
+mod agents;
 mod online;
 mod shell;
 
@@ -37,6 +38,7 @@ pub(crate) fn run(report: &mut Report, node: &Path, files: usize, rows: &[String
     };
     fs::create_dir(bench.top.join("home"))?;
     let all = [
+        "agents",
         "small",
         "unchanged",
         "npm",
@@ -48,6 +50,7 @@ pub(crate) fn run(report: &mut Report, node: &Path, files: usize, rows: &[String
     .map(String::from);
     for row in if rows.is_empty() { &all } else { rows } {
         match row.as_str() {
+            "agents" => bench.agents()?,
             "small" => bench.small_changes(node)?,
             "unchanged" => bench.unchanged()?,
             "npm" => bench.npm()?,
@@ -249,7 +252,7 @@ impl Bench<'_> {
         shells[2].time("git status")?;
         rustix::fs::sync();
         for (what, script, limit) in [
-            ("git status", "git status", 5.0),
+            ("git status", "git status", 3.0),
             ("grep -r", "! grep -r needle d", 2.0),
         ] {
             let first = in_turns(&mut shells, 1, "true", script)?;

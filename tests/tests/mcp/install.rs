@@ -277,3 +277,16 @@ fn read(file: &Path) -> String {
 fn mode(file: &Path) -> u32 {
     fs::metadata(file).unwrap().permissions().mode() & 0o777
 }
+
+#[test]
+fn opencode_gets_its_arguments_in_the_command_also_when_they_change() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    for profile in ["files", "memory"] {
+        install(&cli, &["opencode", "/project", "--profile", profile]);
+        let text = read(&cli.folder().join(".config/opencode/opencode.json"));
+        let entry = &serde_json::from_str::<Value>(&text).unwrap()["mcp"]["nexus"];
+        assert_eq!([&entry["type"], &entry["command"][3]], ["local", profile]);
+    }
+}

@@ -16,7 +16,7 @@ fn dropped_paths_show_the_real_files_and_can_be_recovered() {
         refused "exactly one run" nexus run drop r other --path e
         has "$(nexus run drop r --path d/x --path n/m/f --path e --path db --path t-journal)" "nexus run back r 2"
         same "$(nexus run exec r -- sh -c 'echo * d/* e/*')" "a d e moved t d/x e/z"
-        nexus run back r 2; nexus run keep r; same "$(echo *)" "a db db-wal e moved n t t-journal""#,
+        nexus run back r 2; nexus run keep r; same "$(echo *)" "a db e moved n t t-journal""#,
     );
 }
 

@@ -30,3 +30,40 @@ fn commands_that_start_together_all_finish() {
         nexus run keep r; same "$(ls | xargs)" "1 2 3 4 5 6""#,
     );
 }
+
+#[test]
+fn files_are_kept_and_dropped_while_they_are_open() {
+    Desk::with("seq 9 > a; echo b > b").sh(
+        r#"enter --name r; inside 'sed -i s/9/run/ a; rm b; mkdir d; cd d; exec 3>> log; echo one >&3'
+        sed -i s/1/mine/ a; nexus run drop r --path b; echo y | nexus run keep r -p a; nexus run keep r
+        same "$(inside 'echo two >&3; /bin/pwd; cat log ../b; grep [a-z] ../a' | xargs)" "$PWD/d one two b mine run"
+        same "$(cat d/log)" one; nexus run undo r; test ! -e d
+        inside 'echo three >&3'; leave; nexus run keep r; same "$(xargs < d/log)" "one two three""#,
+    );
+}
+
+#[test]
+fn a_command_cannot_ask_for_a_keep() {
+    Desk::with("").sh(r#"has "$(nexus run -- python3 -c 'import fcntl, os
+root = os.open("/", os.O_RDONLY)
+for step, data in enumerate([b"", b"""{"Undo": {"skip_conflicts": true}}\n""", b""]):
+    packet = bytearray(data.ljust(8000, b"\0"))
+    length = fcntl.ioctl(root, 0xdf406ee0 + step, packet)
+print(packet[:length])')" "cannot keep or drop its own changes""#);
+}
+
+#[test]
+fn access_times_can_be_set() {
+    Desk::with("mkdir d; echo old > old").sh(
+        r#"nexus run exec r -- sh -c 'echo new > new; touch -a -d @1000000000 old new d'
+        same "$(nexus run exec r -- stat -c %X old new d | uniq)" 1000000000"#,
+    );
+}
+
+#[test]
+fn a_command_does_not_overwrite_what_a_keep_merged_without_reading_it() {
+    Desk::with("seq 9 | tee a > b").sh(
+        r#"enter --name r; inside 'sed -i s/9/run/ a b'; sed -i s/1/mine/ a; nexus run keep r
+        inside 'echo blind | tee a b'; leave; nexus run keep r b; refused "without reading" nexus run keep r a"#,
+    );
+}

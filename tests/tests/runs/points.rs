@@ -49,7 +49,7 @@ fn a_command_that_is_running_is_taken_back_at_once() {
         has "$(nexus run list)" running
         nexus run back r 2
         same "$(inside 'ls; cat new/c b' | xargs)" "b new c b one two"
-        refused "still running" nexus run keep r
+        refused "still running" nexus run drop r
         has "$(inside 'nexus run keep r')" "exit the run for anything else"
         has "$(inside 'nexus run -- true')" "runs cannot be nested"
         leave

@@ -8,7 +8,7 @@ use crate::tour::{Checkout, ReadmeBlocks};
 #[test]
 fn the_readme_stages_changes_and_keeps_only_the_chosen_file() {
     let checkout = Checkout::create();
-    let output = run(&mut checkout.bash(&ReadmeBlocks::read().with_runs.concat()));
+    let output = run(&mut checkout.bash(&ReadmeBlocks::read().with_runs.concat().repeat(2)));
 
     let folder = checkout.folder();
     assert!(

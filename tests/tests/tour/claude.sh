@@ -16,7 +16,9 @@ if [ $# = 0 ]; then
     exit
 fi
 
+[ "$1 $2" != 'mcp remove' ] || exec rmdir ~/"server-$3"
 [ "$1 $2" = 'mcp add' ] || fail "unexpected arguments: $*"
+mkdir ~/"server-$3" || fail "the server $3 already exists"
 shift 3
 variables=()
 while [ "$1" = --env ]; do

@@ -20,6 +20,8 @@ pub(crate) const PREREQUISITES: &[Tool] = &[
 ];
 
 pub(crate) const FOR_PROGRAMS: &[Tool] = &[
+    CLAUDE_CODE,
+    CODEX,
     DROPBEAR,
     E2FSPROGS,
     FSX,
@@ -34,6 +36,13 @@ pub(crate) const FOR_PROGRAMS: &[Tool] = &[
     Tool::Package("iproute2", "command -v ip"),
     Tool::Package("ripgrep", "command -v rg"),
     Tool::Package("vim", "command -v vim"),
+];
+
+/// The agents that `bench` measures. `wide` tests the slower ones too.
+pub(crate) const QUICK_AGENTS: &[Tool] = &[CLAUDE_CODE, CODEX];
+pub(crate) const SLOW_AGENTS: &[Tool] = &[
+    Tool::Local(Local::Npm("@google/gemini-cli", "0.72.0")),
+    Tool::Local(Local::Npm("opencode-ai", "1.19.5")),
 ];
 
 pub(crate) const FOR_CLUSTERS: &[Tool] = &[E2FSPROGS, PGVECTOR, POSTGRES, REDIS, STRACE];
@@ -107,6 +116,8 @@ pub(super) const NODE_JS: Tool = Tool::ByHand(
 );
 
 const CHROMIUM: Tool = Tool::Package("chromium", "command -v chromium");
+const CLAUDE_CODE: Tool = Tool::Local(Local::Npm("@anthropic-ai/claude-code", "2.1.358"));
+const CODEX: Tool = Tool::Local(Local::Npm("@openai/codex", "0.177.4"));
 const CLIENTS: Tool = Tool::Local(Local::Clients);
 const CONSOLE: Tool = Tool::Local(Local::Console);
 /// An ssh server. This package starts no service.

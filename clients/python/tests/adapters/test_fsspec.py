@@ -319,3 +319,13 @@ def test_a_url_follows_a_session_block(fs, nx, root):
         pandas.DataFrame({"n": [1]}).to_parquet(f"nexus:/{root}/a.parquet")
         raise KeyError
     assert fs.ls(root) == []
+
+
+def test_a_data_folder_is_uploaded_only_by_name(fs, root, tmp_path):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/FORMAT").write_text("nexus data folder, format 1\n")
+    for source in (str(tmp_path), f"{tmp_path}/*"):
+        with pytest.raises(PermissionError, match="data folder"):
+            fs.put(source, f"{root}/all", recursive=True)
+    fs.put(f"{tmp_path}/data", f"{root}/named", recursive=True)
+    assert fs.find(root) == [f"{root}/named/FORMAT"]

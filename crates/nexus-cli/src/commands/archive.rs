@@ -17,7 +17,7 @@ use crate::io::{io_error, is_standard};
 use crate::location::{PastPath, RemotePath};
 use crate::report::is_watched;
 use crate::shared_args::AtArgument;
-use crate::transfer::{self, upload};
+use crate::transfer::{self, Exclusions, upload};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -121,7 +121,8 @@ fn show(app: &mut App, file: &Path, total: &Total) -> Result<()> {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 The whole archive is verified before anything is written. If the import is interrupted, run the
-command again; files that were already imported are skipped.
+command again; files that were already imported are skipped. A node's data folder inside a folder is
+left out.
 
 Examples:
   nexus import project.tar /project      Import an archive that `nexus export` wrote
@@ -132,6 +133,8 @@ pub struct Import {
     from: PathBuf,
     /// The destination path on the node
     path: RemotePath,
+    #[command(flatten)]
+    exclusions: Exclusions,
 }
 
 impl Import {
@@ -139,9 +142,17 @@ impl Import {
         let client = app.client().await?.patient();
         let watch = is_watched() && !app.out.is_json();
         if self.from.is_dir() {
-            let summary = upload(client, &self.from, self.path.as_str(), watch).await?;
+            let summary = upload(
+                client,
+                &self.from,
+                self.path.as_str(),
+                &self.exclusions,
+                watch,
+            )
+            .await?;
             return finish(app, &summary);
         }
+        self.exclusions.refuse()?;
         let archive = self.open()?;
         let name = Some(&*self.from).filter(|from| !is_standard(from));
         let import = transfer::import(client, archive, name, self.path.as_str(), watch);

@@ -41,7 +41,7 @@ impl Console {
         }
         // This reports a wrong URL, certificate or key as every other command does.
         app.client().await?.whoami().await?;
-        let (trust, headers) = (app.trust().await?, app.headers("")?);
+        let (trust, headers) = (app.trust().await?, app.headers()?);
         let url = link(app.url(), trust, &headers).await?;
         if self.print || app.out.is_json() {
             return app.out.show(|| json!({ "url": url }), |_| printable(&url));

@@ -14,7 +14,7 @@ use crate::io::{io_error, size_of_standard_input, standard_input};
 use crate::location::{Location, PastPath, RemotePath, join};
 use crate::report::{Verbosity, is_watched, verbosity, wrote};
 use crate::shared_args::AtArgument;
-use crate::transfer::{Download, Summary, download, upload};
+use crate::transfer::{Download, Exclusions, Summary, download, upload};
 
 mod several;
 
@@ -55,6 +55,8 @@ pub struct Cp {
     no_clobber: bool,
     #[command(flatten)]
     at: AtArgument,
+    #[command(flatten)]
+    exclusions: Exclusions,
 }
 
 impl Cp {
@@ -68,6 +70,11 @@ impl Cp {
         let sources: Vec<_> = [&self.from, &self.to].into_iter().chain(more).collect();
         let places = several::places(&client, &sources, directory).await?;
         for (from, to) in sources.into_iter().zip(places) {
+            if let Location::Local(source) = from
+                && !self.exclusions.admit_source(source)?
+            {
+                continue;
+            }
             self.copy(client.clone(), from.clone(), to, app).await?;
         }
         Ok(())
@@ -81,6 +88,9 @@ impl Cp {
         app: &mut App,
     ) -> Result<()> {
         let watch = is_watched() && !app.out.is_json();
+        if !matches!(&from, Location::Local(path) if !path.is_file() || !self.more.is_empty()) {
+            self.exclusions.refuse()?;
+        }
         match (from, to) {
             (
                 Location::Local(from),
@@ -94,7 +104,7 @@ impl Cp {
                 refuse_at(&at)?;
                 let path = path.path;
                 let to = self.upload_place(&client, &from, &path, directory).await?;
-                let summary = upload(client, &from, &to, watch).await?;
+                let summary = upload(client, &from, &to, &self.exclusions, watch).await?;
                 finish(app, &summary)
             }
             (Location::Remote { mut path, .. }, Location::Local(to)) => {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
 use nexus_client::{Kind, Result, Trust};
+use nexus_service_api::{Entropy, SystemEntropy};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::Mutex;
@@ -16,25 +17,25 @@ use crate::app::App;
 use crate::format::rfc3339;
 use crate::io::io_error;
 
+pub(crate) mod conversation;
 mod install;
 mod message;
 mod relay;
 
+use conversation::Conversation;
 use message::Message;
 use relay::Relay;
 
 /// The maximum number of concurrent calls. Further calls wait.
 const CALLS_MAX: usize = 32;
-/// The header whose value the node uses to track which files this client has read.
-const CONVERSATION: &str = "x-nexus-conversation";
 const NOT_JSON: i64 = -32_700;
 const FAILED: i64 = -32_603;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 An agent's program starts this command itself, and communicates with it over standard input and
-output. The node and the API key come from the options, the environment or the profile. All of the
-agent's changes are recorded under one session name, so `nexus undo --session NAME` reverts them.
+output. The node and the API key come from the options, the environment or the profile. The changes
+of a conversation are recorded under one session name, so `nexus undo --session NAME` reverts them.
 
 Examples:
   nexus mcp install claude /project
@@ -74,7 +75,9 @@ impl Mcp {
         }
         let now = rfc3339(app.now);
         let second = now.split('.').next().unwrap_or_default();
-        let run = format!("mcp-{second}-{}", std::process::id());
+        // Every run and container numbers its processes from 1.
+        let session = format!("mcp-{second}-{:012x}", SystemEntropy.id() >> 80);
+        app.fetch_key_from_run()?;
         let out = Arc::new(Out::default());
         // An MCP connection is with one member of a cluster. Use the last URL, which carries the
         // zone.
@@ -89,12 +92,11 @@ impl Mcp {
         {
             return Err(error);
         }
-        // This process is one conversation, whichever protocol version its client uses. The session
-        // name cannot identify it, because several processes may be given the same name.
-        let conversation = format!("{}-{}", app.now.0, std::process::id());
-        let mut headers = app.headers(&run)?;
-        headers.insert(CONVERSATION, conversation.parse().expect("it is ASCII"));
-        let relay = Relay::new(headers, url, trust, Arc::clone(&out))?;
+        let conversation = Conversation {
+            context: session.clone(),
+            session,
+        };
+        let relay = Relay::new(app.headers()?, conversation, url, trust, Arc::clone(&out))?;
         let (relay, mut calls) = (Arc::new(relay), Calls::default());
         let mut input = BufReader::new(tokio::io::stdin());
         loop {

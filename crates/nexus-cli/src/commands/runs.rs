@@ -34,9 +34,9 @@ use reviewing::Review;
     after_help = "\
 The command sees this folder and your home folder, except for the secrets in your home folder. It
 can change both, but its changes are staged in the run and reach the real files only when you keep
-them. The rest of the machine is read-only, and the command gets a private /tmp. The network is open
-unless you give rules for it, and what was sent cannot be undone. The exit status is that of the
-command.
+them. An agent's own login and conversations are saved without a keep. The rest of the machine is
+read-only, and the command gets a private /tmp. The network is open unless you give rules for it, and
+what was sent cannot be undone. The exit status is that of the command.
 
 Examples:
   nexus run -- claude                        Run an agent on this folder
@@ -140,6 +140,12 @@ enum Action {
         #[arg(long)]
         hook: bool,
     },
+    /// Hide files from all later runs, by adding a rule to your run.toml
+    Hide {
+        /// The files or folders to hide
+        #[arg(required = true, value_name = "PATH")]
+        hidden: Vec<PathBuf>,
+    },
     /// Show the rules for paths and hosts that apply in this folder
     Rules {
         #[command(flatten)]
@@ -166,6 +172,13 @@ fn here() -> Result<PathBuf> {
 }
 
 impl RunCommand {
+    pub(crate) fn enters(&self) -> bool {
+        matches!(
+            self.action,
+            None | Some(Action::Shell { .. } | Action::Exec { .. })
+        ) && own_run().is_none()
+    }
+
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         self.dispatch(app).await?;
         if let Exit::Of(status) = app.exit {
@@ -302,10 +315,15 @@ impl Action {
                 name,
                 skip_conflicts,
             } => {
-                let mut run = runs.take(&name)?;
-                run.fork().inspect(|fork| on_node::point_to_undo(fork));
-                let outcome = run.undo(skip_conflicts)?;
-                show::outcome(app, &name, &outcome, show::Direction::Undo)
+                runs.fork(&name)?.inspect(on_node::point_to_undo);
+                let reply = runs.ask(&name, &Request::Undo { skip_conflicts })?;
+                show::outcome(app, &name, &reply, show::Direction::Undo)
+            }
+            Self::Hide { hidden } => {
+                let file = Rule::hide(&places, &here()?, hidden)?.display().to_string();
+                app.out.show(|| serde_json::json!({"file": file}), |_| format!(
+                    "added to `hidden` in {file}; for a run that needs such a file, as an agent needs its login, use --allow PATH"
+                ))
             }
             Self::Stop { name } => stop(app, &runs, &name),
             Self::Drop(discard) => discard.run(app, &runs).await,

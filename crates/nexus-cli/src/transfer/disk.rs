@@ -41,8 +41,12 @@ pub(super) enum DiskKind {
 
 /// Calls `visit` for every entry at or below `top`, until it returns [`Next::Stop`]. A directory
 /// comes before its contents, and names are in byte order. If `top` is a symbolic link, it is
-/// followed.
-pub(super) fn walk(top: &Path, visit: &mut dyn FnMut(DiskEntry) -> Next) -> Result<()> {
+/// followed. `admits` gets the relative path of each entry below it, and whether that is a directory.
+pub(super) fn walk(
+    top: &Path,
+    admits: &mut dyn FnMut(&Path, bool) -> bool,
+    visit: &mut dyn FnMut(DiskEntry) -> Next,
+) -> Result<()> {
     let mut walk = Walk::default();
     let metadata = std::fs::metadata(top).map_err(|error| cannot_read(top, &error))?;
     let first = walk.entry(String::new(), top.to_owned(), &metadata)?;
@@ -58,6 +62,12 @@ pub(super) fn walk(top: &Path, visit: &mut dyn FnMut(DiskEntry) -> Next) -> Resu
             levels.pop();
             continue;
         };
+        if !admits(
+            &Path::new(&name.directory).join(&name.name),
+            name.is_directory,
+        ) {
+            continue;
+        }
         let entry = walk.named(name)?;
         if entry.kind == DiskKind::Directory {
             levels.push(read_directory(&entry.path, &entry.relative)?.into_iter());
@@ -81,6 +91,7 @@ struct Named {
     name: OsString,
     path: PathBuf,
     directory: String,
+    is_directory: bool,
 }
 
 /// Returns the entries of a local folder, sorted by name in byte order.
@@ -93,6 +104,7 @@ fn read_directory(path: &Path, relative: &str) -> Result<Vec<Named>> {
             name: entry.file_name(),
             path: entry.path(),
             directory: relative.to_owned(),
+            is_directory: entry.file_type().map_err(failed)?.is_dir(),
         });
     }
     names.sort_by(|a, b| a.name.as_encoded_bytes().cmp(b.name.as_encoded_bytes()));
@@ -112,6 +124,7 @@ impl Walk {
             name,
             path,
             directory,
+            ..
         }: Named,
     ) -> Result<DiskEntry> {
         let metadata = std::fs::symlink_metadata(&path).map_err(|e| cannot_read(&path, &e))?;

@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 
 use super::common::Summary;
 use super::disk::{DiskEntry, DiskKind, Next, walk};
+use super::exclusions::{Exclusions, Filter};
 use super::prepare::{Attributes, Source};
 use super::progress::Progress;
 use super::tasks::{blocking, resume_panic};
@@ -17,26 +18,39 @@ use crate::report::warn;
 const AHEAD: usize = 1024;
 
 /// Copies a file or a folder to `to`, an absolute path.
-pub(crate) async fn upload(client: Client, from: &Path, to: &str, watch: bool) -> Result<Summary> {
-    let bytes = total(from.to_owned(), watch).await?;
+pub(crate) async fn upload(
+    client: Client,
+    from: &Path,
+    to: &str,
+    exclusions: &Exclusions,
+    watch: bool,
+) -> Result<Summary> {
+    let mut filter = Filter::new(exclusions, from)?;
+    let bytes = total(from.to_owned(), exclusions, watch).await?;
     let progress = Progress::bar(watch, bytes);
     let mut writer = TreeWriter::new(client, to, progress.clone());
     let (ahead, mut entries) = mpsc::channel(AHEAD);
     let top = from.to_owned();
     let walking = tokio::task::spawn_blocking(move || {
-        walk(&top, &mut |entry| match ahead.blocking_send(entry) {
-            Ok(()) => Next::Go,
-            Err(_) => Next::Stop,
-        })
+        walk(
+            &top,
+            &mut |path, is_directory| filter.admits(path, is_directory),
+            &mut |entry| match ahead.blocking_send(entry) {
+                Ok(()) => Next::Go,
+                Err(_) => Next::Stop,
+            },
+        )
+        .map(|()| filter)
     });
     while let Some(entry) = entries.recv().await {
         add(&mut writer, entry, &progress).await?;
     }
-    walking
+    let filter = walking
         .await
         .unwrap_or_else(|failure| resume_panic(failure))?;
     let summary = writer.finish().await;
     progress.end();
+    filter.report();
     summary
 }
 
@@ -72,18 +86,23 @@ async fn add(writer: &mut TreeWriter, entry: DiskEntry, progress: &Progress) -> 
 }
 
 /// Returns the total size of the files to copy, or 0 if no progress bar is shown.
-async fn total(top: PathBuf, watch: bool) -> Result<u64> {
+async fn total(top: PathBuf, exclusions: &Exclusions, watch: bool) -> Result<u64> {
     if !watch {
         return Ok(0);
     }
+    let mut filter = Filter::new(exclusions, &top)?;
     blocking(move || {
         let mut bytes = 0;
-        walk(&top, &mut |entry| {
-            if entry.kind == DiskKind::File {
-                bytes += entry.size;
-            }
-            Next::Go
-        })
+        walk(
+            &top,
+            &mut |path, is_directory| filter.admits(path, is_directory),
+            &mut |entry| {
+                if entry.kind == DiskKind::File {
+                    bytes += entry.size;
+                }
+                Next::Go
+            },
+        )
         .map(|()| bytes)
     })
     .await

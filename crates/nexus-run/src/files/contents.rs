@@ -1,7 +1,7 @@
 //! The content store of a run. Each content is a plain numbered file, so that writes cost the same
 //! as on the disk and copies share blocks where the filesystem supports it.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File, FileTimes, Metadata};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -160,14 +160,11 @@ impl Contents {
     }
 
     pub(crate) fn open(&self, content: Content) -> io::Result<File> {
-        File::open(self.path(content))
+        open_quietly(File::options().read(true), &self.path(content))
     }
 
     pub(crate) fn open_to_write(&self, content: Content) -> io::Result<File> {
-        File::options()
-            .read(true)
-            .write(true)
-            .open(self.path(content))
+        open_quietly(File::options().read(true).write(true), &self.path(content))
     }
 
     pub(crate) fn metadata(&self, content: Content) -> io::Result<Metadata> {
@@ -201,7 +198,17 @@ impl Contents {
     }
 }
 
-/// Copies the data, holes, modification time and `user.*` extended attributes of a newly opened
+/// Opens a file so that reading leaves its access time alone, which only its owner may ask for.
+fn open_quietly(options: &mut fs::OpenOptions, path: &Path) -> io::Result<File> {
+    match options.custom_flags(libc::O_NOATIME).open(path) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            options.custom_flags(0).open(path)
+        }
+        opened => opened,
+    }
+}
+
+/// Copies the data, holes, times and `user.*` extended attributes of a newly opened
 /// file.
 pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
     let found = from.metadata()?;
@@ -213,7 +220,11 @@ pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
         io::copy(&mut from, to)?;
     }
     copy_extended_attributes(from, to, |name| name.starts_with(b"user."));
-    to.set_modified(found.modified()?)
+    to.set_times(
+        FileTimes::new()
+            .set_modified(found.modified()?)
+            .set_accessed(found.accessed()?),
+    )
 }
 
 fn copy_around_holes(from: &File, to: &mut File) -> io::Result<()> {

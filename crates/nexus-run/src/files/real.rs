@@ -14,6 +14,23 @@ use rustix::io::Errno;
 
 use crate::file_state::{Body, FileState, Stamp, modified};
 
+/// The `statfs(2)` magic numbers of filesystems that can change without this kernel noticing: NFS,
+/// CIFS, SMB2, FUSE, 9P and Ceph.
+const SHARED_FILESYSTEMS: [u32; 6] = [
+    0x6969,
+    0xFF53_4D42,
+    0xFE53_4D42,
+    0x6573_5546,
+    0x0102_1997,
+    0x00C3_6400,
+];
+
+/// Returns whether other machines may use a file, or that cannot be told.
+pub(crate) fn is_shared(path: &Path) -> bool {
+    !rustix::fs::statfs(path)
+        .is_ok_and(|found| !SHARED_FILESYSTEMS.contains(&(found.f_type as u32)))
+}
+
 fn open_with(path: &Path, flags: OFlags) -> io::Result<File> {
     let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     Ok(openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)?.into())
@@ -74,6 +91,7 @@ pub(crate) fn state_of(path: &Path, found: &Metadata) -> io::Result<FileState> {
         uid: found.uid(),
         gid: found.gid(),
         modified: modified(found),
+        accessed: None,
     })
 }
 

@@ -213,9 +213,11 @@ impl Run {
             .split(|byte| *byte == 0)
             .filter(|name| !name.is_empty())
             .map(|name| Path::new(OsStr::from_bytes(name)));
+        let new = self.new_worktrees();
         let is_touched = |path: &Path| {
             pin.checkouts
                 .iter()
+                .chain(new.iter().map(|it| &it.1))
                 .any(|it| self.state.stage.get(&it.work_tree.join(path)).is_some())
         };
         // A file that the run created and removed again leaves no entry.

@@ -223,7 +223,9 @@ impl Sides<'_> {
     ) -> Result<()> {
         let mut refs = RefMerge::new(self)?;
         let mut checkouts = Vec::new();
-        for checkout in &pin.checkouts {
+        let mut new = self.scratch.run.new_worktrees();
+        new.retain(|(repository, _)| as_branch && *repository == self.scratch.repository);
+        for checkout in pin.checkouts.iter().chain(new.iter().map(|it| &it.1)) {
             checkouts.extend(CheckoutMerge::new(self, checkout, as_branch)?);
         }
         checkouts::decide(self, &mut checkouts, &mut refs)?;

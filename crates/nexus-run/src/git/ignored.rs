@@ -17,6 +17,7 @@ use crate::run::Run;
 pub(crate) struct Ignored<'a> {
     run: &'a Run,
     global: Gitignore,
+    worktrees: Vec<PathBuf>,
     /// The patterns of each directory, and whether it is the top of a working tree.
     directories: HashMap<PathBuf, (Gitignore, bool)>,
     /// For each directory, the outermost ignored directory that it is or lies in.
@@ -30,6 +31,7 @@ impl<'a> Ignored<'a> {
         Self {
             run,
             global: GitignoreBuilder::new(&run.state.project).build_global().0,
+            worktrees: run.other_worktrees(),
             directories: HashMap::new(),
             trees: HashMap::new(),
             tracked: None,
@@ -69,7 +71,9 @@ impl<'a> Ignored<'a> {
 
     /// Returns whether no pattern above a directory applies inside it.
     fn is_top(&mut self, path: &Path, is_directory: bool) -> bool {
-        let is_outermost = path.parent().is_none() || path == self.run.state.project;
+        let is_outermost = path.parent().is_none()
+            || path == self.run.state.project
+            || self.worktrees.iter().any(|top| top == path);
         is_outermost || is_directory && self.patterns(path).1
     }
 
@@ -122,7 +126,7 @@ impl<'a> Ignored<'a> {
 
 impl Run {
     fn tracked_files(&self) -> Result<HashSet<PathBuf>> {
-        let mut tracked = HashSet::new();
+        let (mut tracked, new) = (HashSet::new(), self.new_worktrees());
         for (repository, pin) in self.state.stage.pins() {
             let scratch = Scratch::new(self, repository)?;
             for (name, files) in [
@@ -130,7 +134,11 @@ impl Run {
                 ("own", self.own_state(repository)),
             ] {
                 let git = scratch.copy(name, &files)?;
-                for checkout in &pin.checkouts {
+                for checkout in pin
+                    .checkouts
+                    .iter()
+                    .chain(new.iter().filter(|it| it.0 == repository).map(|it| &it.1))
+                {
                     let index = git
                         .checkout(&checkout.git_dir)
                         .map(|git| git.index())

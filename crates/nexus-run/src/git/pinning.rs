@@ -101,19 +101,11 @@ impl Run {
             if is_lock_file(&path) || self.state.stage.get(&path).is_some() {
                 continue;
             }
-            let Some(stamp) = state.stamp() else {
-                sets.push(unchanged(path, Some(state.clone())));
-                continue;
-            };
-            if let Some(file) = real::present(real::open(&path))? {
-                let copy = self.contents.copy(&file)?;
-                let before = state.with(Body::Real {
-                    stamp,
-                    copy: Some(copy),
-                });
-                let entry = Entry::new(Some(before), Some(state.with(Body::Staged(copy))));
-                sets.push(Set(path, Some(entry)));
-            }
+            sets.extend(
+                self.contents
+                    .hold(&path, state)?
+                    .map(|entry| Set(path, Some(entry))),
+            );
         }
         Ok(sets)
     }
@@ -259,6 +251,7 @@ impl Run {
             uid: rustix::process::geteuid().as_raw(),
             gid: rustix::process::getegid().as_raw(),
             modified: time,
+            accessed: None,
         };
         for (path, (mode, _)) in blobs {
             if *mode == 0 {

@@ -1,51 +1,74 @@
 //! Groups files that must be kept together: a `.git` directory, or an SQLite database and its logs.
 //! Applying only some of a group's changes would corrupt it.
 
-use std::ffi::OsStr;
-use std::io::Read;
-use std::os::unix::ffi::OsStrExt;
+use std::io;
 use std::path::Path;
 
-use nexus_text::sqlite::{COMPANIONS, HEADER, LOGS};
-
+use crate::file_state::FileState;
+use crate::files::contents::Contents;
 use crate::files::real;
-use crate::{file_state, git};
+use crate::stage::Change;
+use crate::{git, sqlite};
 
 /// Returns the path that identifies the group of `path`. For most files this is `path` itself.
 pub(crate) fn group_of(path: &Path) -> &Path {
-    let mut endings = COMPANIONS.into_iter();
-    let database =
-        endings.find_map(|ending| path.as_os_str().as_bytes().strip_suffix(ending.as_bytes()));
     git::directory_of(path)
-        .or(database.map(|database| OsStr::from_bytes(database).as_ref()))
+        .or(sqlite::database_of(path))
         .unwrap_or(path)
 }
 
-/// Returns whether a path belongs to an SQLite database that was used outside the run: the database
-/// has a log that the run does not know, or was written after `since`.
-pub(super) fn is_of_database_in_use(
-    path: &Path,
-    since: i64,
-    is_known: impl Fn(&Path) -> bool,
-) -> bool {
-    let database = group_of(path);
-    // Ignore errors, because the log's name may be too long to exist.
-    let unknown = |path: &Path| real::metadata(Some(path).filter(|path| !is_known(path))?).ok()?;
-    let has_log = LOGS.iter().any(|ending| {
-        let mut log = database.to_owned();
-        log.as_mut_os_string().push(ending);
-        unknown(&log).is_some()
-    });
-    (has_log || unknown(database).is_some_and(|found| file_state::modified(&found) > since))
-        && is_sqlite(database)
+/// Returns the real state that a change starts from, with the logs of a database applied. An error is a conflict
+/// that cannot be forced.
+pub(super) fn whole_state(
+    contents: &Contents,
+    change: &Change,
+    found: Option<FileState>,
+    is_dry_run: bool,
+) -> io::Result<Option<FileState>> {
+    let path = &change.path;
+    let stamp = found.as_ref().and_then(FileState::stamp);
+    let is_database = stamp.is_some_and(|it| sqlite::is_database(path, it.size));
+    if is_database && sqlite::is_open(path)? {
+        return Err(io::Error::other(
+            "it is open outside the run; close it first",
+        ));
+    }
+    match sqlite::has_log(path) {
+        true if is_database => match unwritten(contents, change)? {
+            folded if is_dry_run => Ok(folded),
+            _ => sqlite::recover(path, true).and_then(|()| real::thing(path)),
+        },
+        true if change
+            .to
+            .as_ref()
+            .is_some_and(|to| contents.is_database(path, to)) =>
+        {
+            Err(io::Error::other(
+                "a -wal or -journal file of another database has its name; remove that first",
+            ))
+        }
+        _ => Ok(found),
+    }
 }
 
-/// Returns whether the real file is an SQLite database.
-pub(crate) fn is_sqlite(path: &Path) -> bool {
-    real::open(path).is_ok_and(has_sqlite_header)
+/// Returns a real database as one file, unless it differs from both states of a change. The user cannot have
+/// seen what a log holds, so a database with one is never overwritten.
+pub(super) fn unwritten(
+    contents: &Contents,
+    Change { path, from, to }: &Change,
+) -> io::Result<Option<FileState>> {
+    let found = contents.fold(path, |file| real::thing(file).ok()?)?;
+    match contents.are_same(path, found.as_ref(), from.as_ref())?
+        || contents.are_same(path, found.as_ref(), to.as_ref())?
+    {
+        true => Ok(found),
+        false => Err(io::Error::other(
+            "it was also written outside the run; --force works once SQLite has opened and closed both copies",
+        )),
+    }
 }
 
-pub(crate) fn has_sqlite_header(mut file: impl Read) -> bool {
-    let mut head = [0; 16];
-    file.read_exact(&mut head).is_ok() && head == HEADER
+/// Returns the reason for a conflict in a database.
+pub(super) fn unfit(error: &io::Error) -> String {
+    format!("it belongs to a database that cannot be replaced: {error}")
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::Result;
 use nexus_text::{LINE_STEPS_MAX, Merged, merge_lines};
 
-use super::file_groups::{group_of, is_of_database_in_use};
+use super::file_groups::{group_of, unfit, whole_state};
 use crate::failure::Context;
 use crate::file_state::{Body, FileState, is_directory};
 use crate::files::contents::Contents;
@@ -20,7 +20,6 @@ use crate::stage::Change;
 
 const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
 const SAME_LINES: &str = "the same or neighbouring lines were also changed outside the run";
-const IN_USE: &str = "it belongs to a database that is open or has been written outside the run";
 pub(super) const STALE: &str =
     "it was changed outside the run, and the run replaced it without reading that change";
 const CAME: &str = "something else with this name was created outside the run";
@@ -33,6 +32,15 @@ pub(super) struct PendingChange {
     pub(super) change: Change,
     /// A reason for a conflict that comparing the files would not show.
     pub(super) objection: Option<&'static str>,
+}
+
+impl From<Change> for PendingChange {
+    fn from(change: Change) -> Self {
+        Self {
+            change,
+            objection: None,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -52,6 +60,7 @@ pub(super) struct Plan {
 pub(super) struct Policy<'a> {
     pub(super) overwrite: bool,
     pub(super) markers: bool,
+    pub(super) is_dry_run: bool,
     /// The settings that say which files are noise.
     pub(super) settings: Option<&'a Settings>,
 }
@@ -74,28 +83,24 @@ enum Decision {
 type Steps = BTreeMap<PathBuf, Change>;
 
 impl Plan {
-    /// Plans the requested changes, which are based on the real files as they were at `since`.
+    /// Plans the requested changes.
     pub(super) fn new(
         contents: &Contents,
         pending: Vec<PendingChange>,
-        since: i64,
         policy: &Policy<'_>,
     ) -> Result<Self> {
         let mut plan = Self::default();
         let mut steps = Steps::new();
-        let wished: HashSet<_> = pending
-            .iter()
-            .map(|wish| wish.change.path.clone())
-            .collect();
         for wish in pending {
             let path = &wish.change.path;
             let found = real::thing(path).could_not("inspect a file", path)?;
-            // This conflict cannot be forced, because a log that belongs to a different database
-            // corrupts it.
-            if is_of_database_in_use(path, since, |other| wished.contains(other)) {
-                plan.conflicts.push((wish.change.path, IN_USE.into()));
-                continue;
-            }
+            let found = match whole_state(contents, &wish.change, found, policy.is_dry_run) {
+                Ok(found) => found,
+                Err(error) => {
+                    plan.conflicts.push((wish.change.path, unfit(&error)));
+                    continue;
+                }
+            };
             let to = match decide(contents, &wish, found.as_ref(), policy)
                 .could_not("compare a file", path)?
             {
@@ -134,17 +139,21 @@ impl Plan {
         open_directories(&mut steps)?;
         plan.steps = steps.into_values().collect();
         plan.conflicts.sort();
-        let noise = plan
+        Ok(plan)
+    }
+
+    /// Sets aside the conflicts that are not worth stopping for.
+    pub(super) fn skip_noise(&mut self, policy: &Policy<'_>) {
+        let noise = self
             .conflicts
             .extract_if(.., |(path, _)| policy.is_noise(path));
-        plan.skipped = noise.map(|(path, _)| path).collect();
-        Ok(plan)
+        self.skipped = noise.map(|(path, _)| path).collect();
     }
 
     /// Returns the file groups that stay unchanged because they contain a conflict.
     pub(super) fn left(&self) -> impl Iterator<Item = &Path> {
         let conflicts = self.conflicts.iter().map(|(path, _)| path);
-        conflicts.chain(&self.skipped).map(|path| group_of(path))
+        conflicts.map(|path| group_of(path))
     }
 
     /// Cancels the removal of any directory that would not be empty.

@@ -21,9 +21,9 @@ use crate::failure::Context;
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
 use crate::files::contents::{self, Contents, SINGLE_FLUSHES_MAX};
 use crate::files::real;
-use crate::git;
 use crate::paths::parent;
 use crate::stage::Change;
+use crate::{git, sqlite};
 
 fn draft_name(run: &str, step: usize) -> String {
     format!(".nexus-keep-{run}-{step}")
@@ -278,10 +278,14 @@ fn check_unchanged(path: &Path, expected: Option<&FileState>) -> Result<()> {
     let stamp = found
         .as_ref()
         .map(|found| found.is_file().then(|| Stamp::of(found)));
-    if stamp == expected.map(FileState::stamp) {
+    let is_in_use = stamp
+        .flatten()
+        .is_some_and(|it| sqlite::is_database(path, it.size))
+        && (sqlite::has_log(path) || sqlite::is_open(path).could_not("inspect a file", path)?);
+    if stamp == expected.map(FileState::stamp) && !is_in_use {
         return Ok(());
     }
-    let message = "another program has just changed a file, so it was left unchanged; repeat the \
+    let message = "another program has just changed or opened a file, so it was left unchanged; repeat the \
          command to continue";
     Err(Error::conflict(message).with("path", path.display()))
 }

@@ -1,20 +1,23 @@
 //! Collects the changes that a keep should make: the selected files, and the result of merging each
 //! selected git repository.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Kind, Result};
 
 use super::Outcome;
-use super::file_groups::group_of;
+use super::file_groups::{group_of, unfit, unwritten};
 use super::plan::{PendingChange, STALE};
+use crate::agents::Fate;
 use crate::failure::Context;
-use crate::file_state::is_directory;
+use crate::file_state::{Body, is_directory};
 use crate::git::fetching::Fetched;
 use crate::git::layout::{Pin, is_state};
+use crate::rules::agents::Part;
 use crate::run::{Run, Selection};
-use crate::stage::{Change, Set};
+use crate::stage::{Change, Entry, Set};
+use crate::{git, sqlite};
 
 #[derive(Default)]
 pub(super) struct Wishes {
@@ -23,9 +26,10 @@ pub(super) struct Wishes {
     pub(super) leaving: Vec<PathBuf>,
     /// The entries that replace those of the files that are kept in part.
     pub(super) rest: Vec<Set>,
-    /// The repositories that cannot be merged, with the reasons.
+    /// The repositories and databases that cannot be kept, with the reasons.
     pub(super) conflicts: Vec<(PathBuf, String)>,
     repositories: Vec<(PathBuf, Fetched)>,
+    notes: Vec<String>,
 }
 
 impl Wishes {
@@ -46,6 +50,7 @@ impl Wishes {
                 outcome.notes.extend(fetched.notes);
             }
         }
+        outcome.notes.append(&mut self.notes);
         // A repository is pinned again before its state files when a keep is undone.
         leaving.sort();
         leaving
@@ -67,8 +72,11 @@ impl Run {
                 .iter()
                 .any(|it| it.work_tree.starts_with(&self.state.project))
         };
+        let settings = self.settings()?;
         let pins = self.state.stage.pins().filter(|(top, pin)| {
-            is_selected(selection, top, pin) && (!as_branch || is_in_project(pin))
+            settings.state(top).is_none()
+                && is_selected(selection, top, pin)
+                && (!as_branch || is_in_project(pin))
         });
         let pins: Vec<_> = pins.collect();
         if as_branch && pins.is_empty() {
@@ -82,6 +90,15 @@ impl Run {
     fn merge_repositories(&self, pins: &[(&Path, &Pin)], as_branch: bool) -> Result<Wishes> {
         let mut wishes = Wishes::default();
         for &(repository, pin) in pins {
+            let mut files = self.state.stage.below(repository);
+            if self.is_live && files.any(|(path, entry)| git::is_lock(path) && entry.now.is_some())
+            {
+                wishes.conflicts.push((
+                    repository.to_owned(),
+                    "git is changing it in the run; try again".to_owned(),
+                ));
+                continue;
+            }
             // A submodule stays where it is if its superproject does.
             let mut set_aside = wishes
                 .repositories
@@ -95,10 +112,7 @@ impl Run {
             match self.fetch(repository, pin, stays) {
                 Ok(mut fetched) => {
                     let changes = fetched.changes.drain(..);
-                    wishes.pending.extend(changes.map(|change| PendingChange {
-                        change,
-                        objection: None,
-                    }));
+                    wishes.pending.extend(changes.map(Into::into));
                     wishes.repositories.push((repository.to_owned(), fetched));
                 }
                 Err(error) if error.kind() == Kind::LimitExceeded => return Err(error),
@@ -114,6 +128,7 @@ impl Run {
         let stage = &self.state.stage;
         let pins = self.selected_repositories(selection, as_branch)?;
         let mut wishes = self.merge_repositories(&pins, as_branch)?;
+        let mut wanted = Vec::new();
         for (path, entry) in stage.entries() {
             if wishes
                 .repositories
@@ -158,22 +173,114 @@ impl Run {
             };
             let is_unpinned =
                 entry.is_untouched() && !is_directory(entry.now.as_ref()) || entry.pin.is_some();
-            if is_wanted || is_unpinned && pins.iter().any(is_held) {
+            if is_wanted {
+                wanted.push(change);
+            } else if is_unpinned
+                && stage.files_of(stage.unit_of(path)).len() == 1
+                && pins.iter().any(is_held)
+            {
                 wishes.leaving.push(path.clone());
             }
-            if is_wanted
-                && self
-                    .contents
-                    .matters(&change)
-                    .could_not("compare a file", path)?
+        }
+        self.add_files(wanted, selection, &mut wishes)?;
+        Ok(wishes)
+    }
+
+    fn add_files(
+        &self,
+        mut changes: Vec<Change>,
+        selection: &Selection,
+        wishes: &mut Wishes,
+    ) -> Result<()> {
+        let settings = self.settings()?;
+        self.leave_out_agent_state(&mut changes)?;
+        let logs = changes.iter().filter(|it| it.is_of_file());
+        let databases = logs
+            .filter_map(|it| sqlite::database_of(&it.path))
+            .filter(|it| self.is_database(it));
+        let databases: BTreeSet<PathBuf> = databases.map(Path::to_owned).collect();
+        for change in changes {
+            let path = change.path.clone();
+            // A socket or pipe would lose its process.
+            let is_in_use = self.is_live
+                && change
+                    .to
+                    .as_ref()
+                    .is_some_and(|it| matches!(it.body, Body::Socket | Body::Pipe));
+            if let (Some((Part::Login, _)), Fate::Held(why)) =
+                (settings.state(&path), self.fate(settings, &path))
+                && !selection.0.contains(&path)
             {
-                wishes.pending.push(PendingChange {
-                    change: without_set_ids(change),
-                    objection: entry.stale.then_some(STALE),
-                });
+                let (shown, name) = (self.shown(&path), &self.name);
+                wishes.notes.push(format!(
+                    "{shown} stays in the run ({why}); to use it: nexus run keep {name} {shown}"
+                ));
+            } else if !is_in_use && !databases.contains(sqlite::database_of(&path).unwrap_or(&path))
+            {
+                self.add_change(change, wishes)?;
+                wishes.leaving.push(path);
             }
         }
-        Ok(wishes)
+        databases
+            .into_iter()
+            .try_for_each(|database| self.add_database(&database, wishes))
+    }
+
+    fn add_database(&self, database: &Path, wishes: &mut Wishes) -> Result<()> {
+        let (stage, files) = (&self.state.stage, sqlite::files_of(database));
+        let mut logs = sqlite::logs_of(database).into_iter();
+        let log = logs.find(|log| stage.get(log).is_some_and(|it| it.now.is_some()));
+        let checked = self.folded(database).and_then(|change| {
+            if log.is_some() && self.contents.matters(&change)? {
+                unwritten(&self.contents, &change)?;
+            }
+            Ok(change)
+        });
+        match checked {
+            Ok(change) => self.add_change(change, wishes)?,
+            Err(error) => {
+                wishes
+                    .conflicts
+                    .push((log.unwrap_or_else(|| database.to_owned()), unfit(&error)));
+                return Ok(());
+            }
+        }
+        // A command may have the database open, so it goes on with its own files, based on what is kept.
+        for (path, entry) in files
+            .iter()
+            .filter(|_| self.is_live)
+            .filter_map(|it| Some((it, stage.get(it)?)))
+        {
+            wishes.rest.push(Set::new(
+                path,
+                Entry {
+                    before: entry.now.clone(),
+                    stale: false,
+                    ..entry.clone()
+                },
+            ));
+        }
+        wishes.leaving.extend(files);
+        Ok(())
+    }
+
+    fn add_change(&self, change: Change, wishes: &mut Wishes) -> Result<()> {
+        if self
+            .contents
+            .matters(&change)
+            .could_not("compare a file", &change.path)?
+        {
+            let is_stale = self
+                .state
+                .stage
+                .get(&change.path)
+                .is_some_and(|it| it.stale);
+            wishes.pending.push(PendingChange {
+                change: without_set_ids(change),
+                objection: is_stale.then_some(STALE),
+            });
+        }
+        Ok(())
     }
 }
 

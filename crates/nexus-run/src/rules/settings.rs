@@ -1,185 +1,192 @@
-//! The parts of the rule files that are not rules for paths: the network, the noise in the home folder,
-//! and what outlives a dropped run.
+//! [`Settings`]: what files mean to the programs that use them, from `known.toml` and the user's rule file.
 
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
-use globset::{GlobBuilder, GlobMatcher};
 use nexus_kernel::{Error, Result};
 
-use super::sources::{NetworkTable, PROJECT_FILE, USER_FILE, tables};
-use crate::controls::Controls;
-use crate::network::rules::{HostRule, HostRules, NetworkRules, Permission};
-use crate::network::secrets::Secret;
+use super::agents::{Agent, Part};
+use super::patterns::{LazyGlob, Patterns, is_literal};
+use super::sources::{Table, USER_FILE, parse, tables};
 use crate::paths::{Places, resolved};
 
-/// The files in the home folder that programs write as a side effect.
-const NOISE: [&str; 20] = [
-    ".*history",
-    ".histfile",
-    ".lesshst",
-    ".viminfo",
-    ".wget-hsts",
-    ".zcompdump*",
-    ".cache",
-    ".npm",
-    ".local/state",
-    ".local/share/fish",
-    ".local/share/zoxide",
-    ".local/share/atuin",
-    ".local/share/pnpm/store",
-    ".cargo/registry",
-    ".cargo/git",
-    ".cargo/.*-cache*",
-    "go/pkg",
-    ".gradle/caches",
-    ".m2/repository",
-    ".claude.json*",
-];
-
-/// An agent program: its name, its folder in the home folder, and the files in that folder that hold
-/// its login and its conversations. No file that can name a program to run is among them.
-type Agent = (&'static str, &'static str, &'static [&'static str]);
-
-const AGENTS: [Agent; 5] = [
-    (
-        "claude",
-        ".claude",
-        &[".credentials.json", "history.jsonl", "projects/**/*.jsonl"],
-    ),
-    (
-        "codex",
-        ".codex",
-        &["auth.json", "history.jsonl", "sessions/**/*.jsonl"],
-    ),
-    (
-        "copilot",
-        ".copilot",
-        &[
-            "command-history-state.json",
-            "session-state/**/*.jsonl",
-            "history-session-state/*.json",
-        ],
-    ),
-    (
-        "gemini",
-        ".gemini",
-        &[
-            "oauth_creds.json",
-            "google_accounts.json",
-            "tmp/*/logs.json",
-            "tmp/*/chats/*.json",
-        ],
-    ),
-    (
-        "opencode",
-        ".local/share/opencode",
-        &["auth.json", "storage/{session,message,part}/**/*.json"],
-    ),
-];
-
-/// The paths that match a pattern, and everything below them.
-struct Paths {
-    /// The directory that the pattern starts in, with symbolic links resolved.
-    base: PathBuf,
-    rest: Option<GlobMatcher>,
+/// Agents are numbered by their place in [`Settings::agents`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Noise,
+    Code,
+    KeptOnDrop,
+    AgentFolder,
+    State(Part, usize),
 }
 
-impl Paths {
-    fn new(pattern: &Path) -> Result<Self> {
-        let is_plain = |name: &&std::ffi::OsStr| !name.to_string_lossy().contains(['*', '{']);
-        let base: PathBuf = pattern.iter().take_while(is_plain).collect();
-        let rest = pattern
-            .strip_prefix(&base)
-            .unwrap_or(pattern)
-            .to_string_lossy();
-        let glob =
-            (!rest.is_empty()).then(|| GlobBuilder::new(&rest).literal_separator(true).build());
-        let wrong = |error: globset::Error| {
-            Error::invalid(error.kind().to_string()).with("pattern", pattern.display())
-        };
-        Ok(Self {
-            base: resolved(&base),
-            rest: glob
-                .transpose()
-                .map_err(wrong)?
-                .map(|glob| glob.compile_matcher()),
-        })
-    }
-
-    fn has(&self, path: &Path) -> bool {
-        path.strip_prefix(&self.base)
-            .is_ok_and(|below| match &self.rest {
-                Some(glob) => below.ancestors().any(|above| glob.is_match(above)),
-                None => true,
-            })
-    }
-}
-
-/// The settings of the user's rule file.
 #[derive(Default)]
 pub(crate) struct Settings {
-    project: PathBuf,
-    noise: Vec<Paths>,
-    /// What `keep-on-drop` names by the presets of agents, and by paths.
-    of_agents: Vec<Paths>,
-    of_user: Vec<Paths>,
-    agent_folders: Vec<Paths>,
+    /// `None` if the project contains the home folder, whose files then keep their roles.
+    project: Option<PathBuf>,
+    roles: Patterns<Role>,
+    agents: Vec<Agent>,
+    /// The patterns of agents' programs, with the agents' names.
+    programs: Vec<(LazyGlob, String)>,
+    /// The directories above the agents' files.
+    parents: HashSet<PathBuf>,
+    /// The files with tokens, each with the name of the agent that it belongs to.
+    pub(crate) tokens: Vec<(PathBuf, Option<String>)>,
+    /// The texts that a run shows at paths where no real file exists.
+    pub(crate) defaults: Vec<(PathBuf, String)>,
 }
 
 impl Settings {
     pub(crate) fn load(places: &Places, project: &Path) -> Result<Self> {
-        let (file, home) = (places.config.join(USER_FILE), &places.home);
-        let in_home = |name: &str| Paths::new(&home.join(name));
-        let typed = |text: &str| Paths::new(&places.whole(home, &places.expand(text)?));
-        let folders = || AGENTS.iter().map(|(_, folder, _)| *folder);
+        let file = places.config.join(USER_FILE);
+        let mut all = tables(&file, "", places, project)?;
+        all.insert(
+            0,
+            parse(Path::new("known.toml"), include_str!("known.toml"))?,
+        );
         let mut settings = Self {
-            // In a project that is the home folder itself, noise is still noise.
-            project: Some(project.to_owned())
-                .filter(|_| !home.starts_with(project))
-                .unwrap_or_default(),
-            noise: NOISE
-                .into_iter()
-                .chain(folders())
-                .map(in_home)
-                .collect::<Result<_>>()?,
-            agent_folders: folders()
-                .chain([".claude.json", ".config/opencode"])
-                .map(in_home)
-                .collect::<Result<_>>()?,
+            project: (!places.home.starts_with(project)).then(|| project.to_owned()),
             ..Self::default()
         };
-        let mut read = |table: super::sources::Table| {
-            for path in &table.noise {
-                settings.noise.push(typed(path)?);
-            }
-            for name in &table.keep_on_drop {
-                match AGENTS.iter().find(|(agent, ..)| agent == name) {
-                    Some((_, folder, files)) => {
-                        for file in *files {
-                            settings
-                                .of_agents
-                                .push(Paths::new(&home.join(folder).join(file))?);
-                        }
-                    }
-                    None if name.starts_with(['~', '/', '$']) => {
-                        settings.of_user.push(typed(name)?);
-                    }
-                    None => return Err(unknown_agent(name)),
+        settings
+            .add(places, all)
+            .map_err(|error| error.with("file", file.display()))?;
+        Ok(settings)
+    }
+
+    fn add(&mut self, places: &Places, tables: Vec<Table>) -> Result<()> {
+        let whole = |text: &str| {
+            places
+                .expand(text)
+                .map(|path| places.whole(&places.home, &path))
+        };
+        let (mut agents, mut named) = (BTreeMap::<String, Agent>::new(), Vec::new());
+        for mut table in tables {
+            named.extend(
+                table
+                    .keep_on_drop
+                    .extract_if(.., |it| !it.starts_with(['~', '/', '$'])),
+            );
+            for (role, texts) in [
+                (Role::Noise, table.noise),
+                (Role::Code, table.code),
+                (Role::KeptOnDrop, table.keep_on_drop),
+            ] {
+                for text in texts {
+                    let is_anywhere = role == Role::Code && text.starts_with("**/");
+                    self.roles.add(
+                        &if is_anywhere {
+                            text.into()
+                        } else {
+                            whole(&text)?
+                        },
+                        role,
+                    )?;
                 }
             }
-            Ok(())
-        };
-        let loaded = tables(&file, "", places, project)?
-            .into_iter()
-            .try_for_each(&mut read);
-        loaded.map_err(|error: Error| error.with("file", file.display()))?;
-        Ok(settings)
+            for text in table.tokens {
+                self.add_tokens(&whole(&text)?, None)?;
+            }
+            for (name, agent) in table.agent {
+                agents.entry(name).or_default().extend(agent);
+            }
+        }
+        if let Some(unknown) = named.iter().find(|name| !agents.contains_key(*name)) {
+            let known = Vec::from_iter(agents.into_keys()).join(", ");
+            let message = format!(
+                "`keep-on-drop` takes paths that start with ~ or /, and these agents: {known}"
+            );
+            return Err(Error::invalid(message).with("name", unknown.escape_debug()));
+        }
+        for (name, agent) in agents {
+            let agent = Agent { name, ..agent };
+            let added = self.add_agent(places, &agent, named.contains(&agent.name));
+            added.map_err(|error| error.with("agent", &agent.name))?;
+            self.agents.push(agent);
+        }
+        Ok(())
+    }
+
+    fn add_agent(&mut self, places: &Places, agent: &Agent, keeps_any_login: bool) -> Result<()> {
+        if agent.programs.is_empty() || agent.folders.is_empty() {
+            return Err(Error::invalid(
+                "an agent that Nexus does not know needs `programs` and `folders`; add them, or correct its name",
+            ));
+        }
+        let folders = below(places, std::slice::from_ref(&places.home), &agent.folders)?;
+        let state = |part| Role::State(part, self.agents.len());
+        let kept: &[String] = if keeps_any_login { &agent.logins } else { &[] };
+        let lists: [(Role, &[String]); 7] = [
+            (Role::AgentFolder, &[String::new()]),
+            (Role::Code, &agent.code),
+            (Role::KeptOnDrop, kept),
+            (state(Part::Login), &agent.logins),
+            (state(Part::Conversation), &agent.conversations),
+            (state(Part::Cache), &agent.caches),
+            (state(Part::Temporary), &agent.temporary),
+        ];
+        for (role, texts) in lists {
+            for path in below(places, &folders, texts)? {
+                self.roles.add(&path, role)?;
+                self.parents.extend(path.ancestors().map(Path::to_owned));
+            }
+        }
+        for path in below(
+            places,
+            &folders,
+            &[&agent.logins[..], &agent.tokens].concat(),
+        )? {
+            self.add_tokens(&path, Some(&agent.name))?;
+        }
+        for program in &agent.programs {
+            let pattern = format!("**/{}", program.trim_start_matches(['~', '/']));
+            self.programs
+                .push((LazyGlob::new(&pattern)?, agent.name.clone()));
+        }
+        for (path, text) in &agent.defaults {
+            let paths = below(places, &folders, std::slice::from_ref(path))?;
+            self.defaults
+                .extend(paths.into_iter().map(|path| (path, text.clone())));
+        }
+        Ok(())
+    }
+
+    fn add_tokens(&mut self, path: &Path, agent: Option<&str>) -> Result<()> {
+        if !path.file_name().is_some_and(is_literal) || path.is_dir() {
+            let message = "`tokens` and `logins` take single files; list each of them";
+            return Err(Error::invalid(message).with("path", path.display()));
+        }
+        self.tokens.push((resolved(path), agent.map(str::to_owned)));
+        Ok(())
+    }
+
+    pub(crate) fn is_in_project(&self, path: &Path) -> bool {
+        self.project
+            .as_ref()
+            .is_some_and(|top| path.starts_with(top))
+    }
+
+    fn has(&self, path: &Path, role: Role) -> bool {
+        !self.roles.find(path, |it| it == role).is_empty()
+    }
+
+    /// Returns whether a path is a side effect of a program that is no agent.
+    pub(crate) fn is_side_effect(&self, path: &Path) -> bool {
+        !self.is_in_project(path) && self.has(path, Role::Noise)
     }
 
     /// Returns whether a conflict in a path is not worth stopping a keep for.
     pub(crate) fn is_noise(&self, path: &Path) -> bool {
-        let is_in_project = self.project.has_root() && path.starts_with(&self.project);
-        !is_in_project && self.noise.iter().any(|it| it.has(path))
+        self.is_side_effect(path) || self.is_in_agent_folder(path) || self.state(path).is_some()
+    }
+
+    pub(crate) fn is_in_agent_folder(&self, path: &Path) -> bool {
+        !self.is_in_project(path) && self.has(path, Role::AgentFolder)
+    }
+
+    /// Returns whether an agent would create a directory for its own files.
+    pub(crate) fn is_directory_of_agent(&self, path: &Path) -> bool {
+        !self.is_in_project(path) && self.parents.contains(path) || self.is_in_agent_folder(path)
     }
 
     /// Returns whether a file's name says that its program only appends to it.
@@ -190,82 +197,61 @@ impl Settings {
             .any(|ending| name.ends_with(ending))
     }
 
+    /// An agent's settings and hooks are never kept by a drop, because they can run programs.
     pub(crate) fn keeps_on_drop(&self, path: &Path) -> bool {
-        let is_in = |all: &[Paths]| all.iter().any(|it| it.has(path));
-        is_in(&self.of_agents) || is_in(&self.of_user) && !is_in(&self.agent_folders)
-    }
-}
-
-fn unknown_agent(name: &str) -> Error {
-    let agents = AGENTS.map(|(agent, ..)| agent).join(", ");
-    Error::invalid(format!(
-        "`keep-on-drop` takes paths that start with ~ or /, and these agents: {agents}"
-    ))
-    .with("name", name.escape_debug())
-}
-
-/// Combines the network rules of the user's file, the project's file and the run.
-pub(crate) fn network(
-    places: &Places,
-    project: &Path,
-    run: &Controls,
-) -> Result<(NetworkRules, Vec<Secret>)> {
-    let (mut of_user, mut of_project, mut secrets) =
-        (HostRules::default(), HostRules::default(), Vec::new());
-    let (user_file, project_file) = (places.config.join(USER_FILE), project.join(PROJECT_FILE));
-    for table in tables(&user_file, "", places, project)?
-        .into_iter()
-        .filter_map(|it| it.network)
-    {
-        let mut read = || {
-            for secret in table.secrets.iter().flatten() {
-                secrets.push(secret.parse()?);
-            }
-            add(&mut of_user, &table)
+        let is_of_agent = || {
+            self.is_in_agent_folder(path)
+                || self
+                    .code(path)
+                    .is_some_and(|top| self.parents.contains(top))
         };
-        read().map_err(|error| error.with("file", user_file.display()))?;
+        self.has(path, Role::KeptOnDrop)
+            && (matches!(self.state(path), Some((Part::Login, _))) || !is_of_agent())
     }
-    for table in tables(&project_file, "", places, project)? {
-        let has_secrets = table
-            .network
-            .as_ref()
-            .is_some_and(|it| it.secrets.is_some());
-        let added = match has_secrets || !table.noise.is_empty() || !table.keep_on_drop.is_empty() {
-            true => Err(Error::invalid(
-                "a project's file cannot set `secrets`, `noise` or `keep-on-drop`; put them in your own run.toml",
-            )),
-            false => table
-                .network
-                .iter()
-                .try_for_each(|network| add(&mut of_project, network)),
-        };
-        added.map_err(|error| error.with("file", project_file.display()))?;
-    }
-    let of_secret = |secret: &Secret| HostRule::implied(Permission::Allow, secret.host.clone());
-    of_user.rules.splice(..0, secrets.iter().map(of_secret));
-    let mut of_run = HostRules {
-        mode: run.mode,
-        rules: run.hosts.clone(),
-        is_complete: run.lists_hosts,
-    };
-    of_run.rules.splice(..0, run.secrets.iter().map(of_secret));
-    secrets.extend(run.secrets.iter().cloned());
-    Ok((NetworkRules::new(of_user, of_project, of_run), secrets))
-}
 
-fn add(rules: &mut HostRules, table: &NetworkTable) -> Result<()> {
-    rules.mode = table.mode.or(rules.mode);
-    rules.is_complete |= table.allow.is_some();
-    let lists = [
-        (Permission::Allow, &table.allow),
-        (Permission::Allow, &table.approved),
-        (Permission::Ask, &table.ask),
-        (Permission::Deny, &table.deny),
-    ];
-    for (access, hosts) in lists {
-        for host in hosts.iter().flatten() {
-            rules.rules.extend(HostRule::parse(access, host)?);
+    /// Returns the file or directory of code that a path is or lies in.
+    pub(crate) fn code<'a>(&self, path: &'a Path) -> Option<&'a Path> {
+        self.roles
+            .find(path, |it| it == Role::Code)
+            .first()
+            .map(|(top, _)| *top)
+    }
+
+    /// Returns whether programs look for files at fixed paths below a directory.
+    pub(crate) fn has_roles_below(&self, directory: &Path) -> bool {
+        self.roles.lead_through(directory)
+    }
+
+    /// Returns the part of an agent's state that a path belongs to.
+    pub(crate) fn state(&self, path: &Path) -> Option<(Part, &Agent)> {
+        if self.is_in_project(path) {
+            return None;
         }
+        let found = self.roles.find(path, |it| matches!(it, Role::State(..)));
+        let parts = found.into_iter().filter_map(|(_, role)| match role {
+            Role::State(part, agent) => Some((part, agent)),
+            _ => None,
+        });
+        parts.min().map(|(part, agent)| (part, &self.agents[agent]))
     }
-    Ok(())
+
+    pub(crate) fn is_program_of(&self, agent: &str, program: &Path) -> bool {
+        self.programs
+            .iter()
+            .any(|(pattern, name)| name == agent && pattern.is_match(program))
+    }
+}
+
+/// Returns each of the paths in each of the folders. A path that starts with an unset variable is left out.
+fn below(places: &Places, folders: &[PathBuf], texts: &[String]) -> Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for text in texts {
+        let path = match places.expand(text) {
+            Err(_) if text.starts_with('$') => continue,
+            path => path?,
+        };
+        paths.extend(folders.iter().map(|folder| places.whole(folder, &path)));
+    }
+    paths.dedup();
+    Ok(paths)
 }

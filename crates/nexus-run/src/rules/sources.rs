@@ -1,6 +1,7 @@
 //! Loads access rules from the defaults, the user's file, the project's file, and the run's flags
 //! and prompt answers. Later sources override earlier ones.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
+use super::agents::Agent;
 use super::mounts::MountTable;
 use super::windows::Windows;
 use super::{Access, Pattern, Rule, Rules};
@@ -45,6 +47,12 @@ pub(super) struct Table {
     pub(super) noise: Vec<String>,
     #[serde(alias = "keep_on_drop", skip_serializing_if = "Vec::is_empty")]
     pub(super) keep_on_drop: Vec<String>,
+    #[serde(skip_serializing)]
+    pub(super) code: Vec<String>,
+    #[serde(skip_serializing)]
+    pub(super) tokens: Vec<String>,
+    #[serde(skip_serializing)]
+    pub(super) agent: BTreeMap<String, Agent>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) network: Option<NetworkTable>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -65,6 +73,12 @@ pub(super) struct NetworkTable {
 }
 
 impl Table {
+    /// Returns whether the table has any of the keys that `Settings` reads.
+    pub(super) fn describes_files(&self) -> bool {
+        let lists = [&self.noise, &self.keep_on_drop, &self.code, &self.tokens];
+        lists.iter().any(|it| !it.is_empty()) || !self.agent.is_empty()
+    }
+
     /// Returns the rules for paths, with absolute paths.
     fn rules(self, places: &Places, project: &Path) -> Result<Vec<Rule>> {
         let lists = [
@@ -143,7 +157,13 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
         }
         // Always hide the runs, the rule files and any API keys stored beside them.
         for own in [&places.runs, &places.config] {
-            rules.paths.retain(|path, _| !path.starts_with(own));
+            // A rule that restricts an API key stays, because it also keeps the key from `nexus mcp`.
+            rules
+                .paths
+                .retain(|path, access| !path.starts_with(own) || access.is_within(Access::Ask));
+            for (_, access) in rules.paths.iter_mut().filter(|it| it.0.starts_with(own)) {
+                *access = Access::Hidden;
+            }
             rules.set(own.clone(), Access::Hidden);
         }
         rules.hide_other_mounts(&mounts);
@@ -238,6 +258,31 @@ pub(crate) fn remember_host(places: &Places, project: &Path, rule: &HostRule) ->
     )
 }
 
+/// Adds paths to the list `hidden` of the user's rule file, and preserves the rest of its text. Returns the file.
+pub(crate) fn hide(places: &Places, paths: &[PathBuf]) -> Result<PathBuf> {
+    let file = resolved(&places.config.join(USER_FILE));
+    let mut text = read_text(&file)?.unwrap_or_default();
+    for path in paths {
+        Rules::new(&places.home).add(&Rule {
+            access: Access::Hidden,
+            path: path.clone(),
+        })?;
+        let (rule, known) = (escaped(path)?, parse(&file, &text)?.hidden);
+        if known.contains(&rule) {
+            continue;
+        }
+        let root = toml::de::DeTable::parse(&text).ok();
+        let list = root.and_then(|root| Some(root.get_ref().get("hidden")?.span()));
+        let rule = toml::Value::from(rule);
+        match list {
+            Some(list) => text.insert_str(list.start + 1, &format!("{rule}, ")),
+            None => text.insert_str(0, &format!("hidden = [{rule}]\n")),
+        }
+    }
+    let saved = draft(&file, &text).and_then(|draft| fs::rename(draft, &file));
+    saved.could_not("save the rule", &file).map(|()| file)
+}
+
 fn escaped(path: &Path) -> Result<String> {
     let text = path.to_str().map(nexus_text::escape_path);
     text.ok_or_else(|| io::Error::other("the path is not UTF-8"))
@@ -259,7 +304,7 @@ fn add_section(places: &Places, project: &Path, mut part: Table) -> Result<()> {
     fs::rename(draft, &file).could_not("save the answer as a rule", &file)
 }
 
-fn parse(file: &Path, text: &str) -> Result<Table> {
+pub(super) fn parse(file: &Path, text: &str) -> Result<Table> {
     toml::from_str(text).map_err(|error| {
         let line = text[..error.span().map_or(0, |span| span.start)]
             .matches('\n')
@@ -302,7 +347,7 @@ fn write_new(file: &Path, text: &str) -> io::Result<()> {
 
 fn draft(file: &Path, text: &str) -> io::Result<PathBuf> {
     fs::create_dir_all(crate::paths::parent(file))?;
-    let path = file.with_extension(format!("{}.new", std::process::id()));
+    let path = file.with_extension(format!("{}.new", crate::clock::now()));
     let mut draft = File::create(&path)?;
     let written = draft
         .write_all(text.as_bytes())

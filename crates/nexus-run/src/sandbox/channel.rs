@@ -34,6 +34,10 @@ pub(crate) enum Message {
     Join(Joining),
     /// The first command has ended, and others are still running.
     Waiting,
+    /// The command was stopped, as by Ctrl-Z.
+    Stopped,
+    /// The names of the processes that are still running when the last command has ended.
+    Abandoned(Vec<String>),
     /// A command that joined has ended with this status.
     Exited(u8),
     /// Asks for a connection to a port of the sandbox.

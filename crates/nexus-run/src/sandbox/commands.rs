@@ -7,8 +7,8 @@ use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
-use std::sync::Arc;
 use std::sync::mpsc::{self, SyncSender};
+use std::sync::{Arc, OnceLock};
 
 use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
@@ -18,7 +18,8 @@ use rustix::process::{
 };
 
 use super::channel::{Channel, Joining, Message};
-use super::layout::ResourceLimits;
+use super::jobs;
+use super::layout::{Layout, ResourceLimits};
 use super::prefetch::Prefetch;
 use crate::failure::Context;
 
@@ -28,6 +29,9 @@ const PREFETCHES_MAX: usize = 64;
 /// The commands that have joined, with the channels to their `nexus run` processes. It is locked while
 /// a command starts, because reaping one that fails to start would confuse `Command::spawn`.
 type Joined = Arc<Mutex<HashMap<Pid, Channel>>>;
+
+/// The process group of the first command, if that is not the group of process 1.
+static FOREGROUND: OnceLock<Pid> = OnceLock::new();
 
 /// Returns an exit status as a shell would report it.
 pub(super) fn status_of(status: WaitStatus) -> u8 {
@@ -41,8 +45,9 @@ pub(super) fn run(
     outside: &Channel,
     words: &[impl AsRef<OsStr>],
     streams: Vec<OwnedFd>,
-    limits: ResourceLimits,
+    layout: &Layout,
 ) -> Result<ExitCode> {
+    let limits = layout.limits;
     let talk = "communicate with `nexus run`";
     let (joined, listening) = (
         Joined::default(),
@@ -57,18 +62,30 @@ pub(super) fn run(
     let listener =
         std::thread::Builder::new().spawn(move || listen(&listening, &others, &prefetch, limits));
     listener.could_not("start a thread", "sandbox")?;
-    let first = spawn(command(words, streams, limits)?)?;
+    let mut first = command(words, streams, limits)?;
+    if layout.terminal.is_some() {
+        jobs::put_in_foreground(&mut first);
+    }
+    let first = spawn(first)?;
+    if layout.terminal.is_some() {
+        FOREGROUND.get_or_init(|| first);
+    }
     drop(starting);
     outside
         .send(&Message::Done, &[])
         .could_not(talk, "sandbox")?;
     let mut status = None;
     loop {
-        let peek = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let peek = WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT;
         let waited = retry_on_intr(|| process::waitid(WaitId::All, peek));
         let (mut joined, was_running) = (joined.lock(), status.is_none());
-        while let Ok(Some((ended, how))) = process::wait(WaitOptions::NOHANG) {
-            if ended == first {
+        while let Ok(Some((ended, how))) =
+            process::wait(WaitOptions::NOHANG | WaitOptions::UNTRACED)
+        {
+            if how.stopped() {
+                let channel = joined.get(&ended).or((ended == first).then_some(outside));
+                channel.map(|channel| channel.send(&Message::Stopped, &[]));
+            } else if ended == first {
                 status = Some(status_of(how));
             } else if let Some(channel) = joined.remove(&ended) {
                 // Its `nexus run` may be gone.
@@ -80,6 +97,11 @@ pub(super) fn run(
             Some(status) if joined.is_empty() => {
                 // No command may join any more.
                 std::mem::forget(joined);
+                if let names @ [_, ..] = &jobs::left_behind()[..] {
+                    outside
+                        .send(&Message::Abandoned(names.to_vec()), &[])
+                        .could_not(talk, "sandbox")?;
+                }
                 return Ok(ExitCode::from(status));
             }
             Some(_) if was_running => outside
@@ -98,6 +120,15 @@ fn listen(
 ) {
     while let Ok(Some((message, mut files))) = outside.receive() {
         match (message, files.pop().map(Channel)) {
+            (Message::Signal(signal @ (libc::SIGSTOP | libc::SIGCONT)), _) => {
+                match FOREGROUND.get() {
+                    Some(group) => send(signal, *group),
+                    // Process 1 is immune to signals from its own namespace.
+                    None => drop(
+                        Signal::from_named_raw(signal).map(process::kill_current_process_group),
+                    ),
+                }
+            }
             // Process group 1 becomes -1 for kill(2), which means all other processes.
             (Message::Signal(signal), _) => send(signal, Pid::INIT),
             (Message::Join(joining), Some(channel)) => {
@@ -116,6 +147,10 @@ fn listen(
 fn send(signal: i32, group: Pid) {
     // This fails if the processes have just ended.
     let _ = Signal::from_named_raw(signal).map(|signal| process::kill_process_group(group, signal));
+    // A suspended process must run to end.
+    if matches!(signal, libc::SIGTERM | libc::SIGHUP) {
+        send(libc::SIGCONT, group);
+    }
 }
 
 fn join(
@@ -136,7 +171,7 @@ fn join(
     if joining.directory.0.is_dir() {
         command.current_dir(&joining.directory.0);
     }
-    start_session(&mut command, joining.has_terminal);
+    jobs::start_session(&mut command, joining.has_terminal);
     let clones = channel
         .try_clone()
         .and_then(|one| Ok((one, channel.try_clone()?)));
@@ -184,8 +219,8 @@ fn command(
         if let Some(most) = most {
             let most = Some(
                 process::getrlimit(resource)
-                    .maximum
-                    .map_or(most, |hard| hard.min(most)),
+                    .current
+                    .map_or(most, |inherited| inherited.min(most)),
             );
             let limit = move || {
                 Ok(process::setrlimit(
@@ -201,21 +236,6 @@ fn command(
         }
     }
     Ok(command)
-}
-
-#[expect(unsafe_code, reason = "`Command` cannot start a session")]
-fn start_session(command: &mut Command, has_terminal: bool) {
-    let start = move || {
-        process::setsid()?;
-        // SAFETY: standard input was just set up for the command.
-        let input = unsafe { std::os::fd::BorrowedFd::borrow_raw(0) };
-        if has_terminal {
-            process::ioctl_tiocsctty(input)?;
-        }
-        Ok(())
-    };
-    // SAFETY: the closure only makes system calls.
-    unsafe { command.pre_exec(start) };
 }
 
 fn spawn(mut command: Command) -> Result<Pid> {

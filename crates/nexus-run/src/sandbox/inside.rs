@@ -17,12 +17,14 @@ use super::{LAUNCHER, commands, mounts, network};
 use crate::failure::Context;
 
 /// The capabilities that root retains, to manage the view's files and its own processes. They do
-/// not allow mounting, creating devices or tracing.
+/// not allow mounting, creating devices or tracing. An agent's own sandbox needs `SETFCAP` to map root
+/// in a further user namespace (`user_namespaces(7)`).
 const ROOT_KEEPS: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
     .union(CapabilitySet::FOWNER)
     .union(CapabilitySet::FSETID)
     .union(CapabilitySet::KILL)
+    .union(CapabilitySet::SETFCAP)
     .union(CapabilitySet::SETUID)
     .union(CapabilitySet::SETGID);
 
@@ -162,7 +164,7 @@ fn start(
         let serving = std::thread::Builder::new().spawn(move || network::serve_dialer(&dialer));
         serving.could_not("start the sandbox", LAUNCHER)?;
     }
-    commands::run(channel, command, streams, layout.limits)
+    commands::run(channel, command, streams, layout)
 }
 
 fn drop_capabilities() -> io::Result<()> {

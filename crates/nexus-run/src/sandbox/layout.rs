@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::control;
 use crate::failure::Context;
 use crate::files::real;
 use crate::paths::{AnyPath, resolved};
@@ -37,7 +36,6 @@ pub(crate) struct Layout {
     pub(super) root: AnyPath,
     /// The mounts, with parents before children.
     pub(super) mounts: Vec<(AnyPath, Source)>,
-    pub(super) control: AnyPath,
     /// The command's terminal, if it has one.
     pub(crate) terminal: Option<AnyPath>,
     /// The command's working directory.
@@ -126,7 +124,6 @@ impl Layout {
                 .into_iter()
                 .map(|(path, source)| (AnyPath(path), source))
                 .collect(),
-            control: AnyPath(folder.join(control::SOCKET)),
             terminal: None,
             directory: AnyPath(directory.to_owned()),
             checks_opens: is_widened || !rules.all().all(is_plain),

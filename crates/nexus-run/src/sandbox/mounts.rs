@@ -18,7 +18,6 @@ use rustix::mount::{
 };
 
 use super::layout::{Layout, Source};
-use crate::control::SOCKET_INSIDE;
 use crate::failure::Context;
 use crate::files::real;
 use crate::paths::{moved, parent};
@@ -93,7 +92,6 @@ pub(super) fn enter(layout: &Layout) -> Result<()> {
     for same in devices.chain(Some(PathBuf::from("/sys")).filter(|sys| sys.is_dir())) {
         take(&same, &same, READ_ONLY)?;
     }
-    take(Path::new(SOCKET_INSIDE), &layout.control.0, READ_ONLY)?;
     let program = std::env::current_exe().could_not("find this program", "/proc/self/exe")?;
     take(Path::new(PROGRAM_INSIDE), &program, READ_ONLY)?;
     for (place, source) in &layout.files {

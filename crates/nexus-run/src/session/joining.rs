@@ -5,7 +5,7 @@
 //! see. The first `nexus run` passes that connection on to process 1 of the sandbox.
 
 use std::ffi::OsString;
-use std::io::{self, stdin};
+use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use nexus_kernel::{Error, Result};
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType, sockopt};
 
-use super::process::{self, GRACE, whenever_readable};
+use super::process::{self, GRACE};
 use super::{Session, directory_in};
 use crate::control;
 use crate::controls::Controls;
@@ -196,10 +196,16 @@ fn follow(channel: &Channel, terminal: Option<&Arc<Terminal>>) -> io::Result<u8>
         });
         if let Some(terminal) = terminal {
             scope.spawn(|| {
-                whenever_readable(stdin().as_fd(), ended.as_fd(), || terminal.relay_input());
+                terminal.relay_input(ended.as_fd(), || {
+                    drop(channel.send(&Message::Signal(libc::SIGCONT), &[]))
+                });
             });
         }
-        let result = channel.receive();
+        let mut result = channel.receive();
+        while let Ok(Some((Message::Stopped, _))) = result {
+            terminal.inspect(|terminal| terminal.suspend());
+            result = channel.receive();
+        }
         drop(ending);
         last_signal.close();
         result

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
+use signal_hook::consts::{SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGSTOP, SIGTERM, SIGTSTP, SIGWINCH};
 use signal_hook::iterator::Signals;
 
 use crate::RUN_VARIABLE;
@@ -28,7 +28,7 @@ pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsStr
     path.push(parent(Path::new(PROGRAM_INSIDE)));
     // Withhold the API key, with which a command could change a node's files directly.
     let mut variables: Vec<_> = std::env::vars_os()
-        .filter(|(name, _)| name != "NEXUS_API_KEY")
+        .filter(|(name, _)| name != "NEXUS_API_KEY" && name != super::job::VARIABLE)
         .collect();
     variables.extend([(RUN_VARIABLE.into(), run.into()), ("PATH".into(), path)]);
     variables.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR".into(), "/tmp".into())));
@@ -42,18 +42,21 @@ pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsStr
     variables
 }
 
-/// Starts to catch signals, except those that are ignored, as under `nohup`. The command inherits that.
+/// Starts to catch the signals that are meant for the command.
 pub(super) fn signals() -> io::Result<Signals> {
+    Signals::new(not_ignored(&[
+        SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH, SIGTSTP, SIGCONT,
+    ])?)
+}
+
+/// Leaves out the signals that are ignored, as under `nohup`. The command inherits that.
+pub(super) fn not_ignored(signals: &[i32]) -> io::Result<Vec<i32>> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let ignored = status
         .lines()
         .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
     let is_caught = |signal: &i32| ignored.unwrap_or(0) >> (signal - 1) & 1 == 0;
-    Signals::new(
-        [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH]
-            .into_iter()
-            .filter(is_caught),
-    )
+    Ok(signals.iter().copied().filter(is_caught).collect())
 }
 
 /// Passes signals to `send` until `signals` is closed, and changes of the window's size to the terminal.
@@ -61,6 +64,13 @@ pub(super) fn forward(signals: &mut Signals, terminal: Option<&Terminal>, send: 
     for signal in signals {
         match signal {
             SIGWINCH => terminal.into_iter().for_each(Terminal::resize),
+            // The command has stopped already, and the terminal has told its own process group.
+            SIGTSTP if terminal.is_some_and(Terminal::is_suspended) => {}
+            SIGTSTP => send(SIGSTOP),
+            SIGCONT => {
+                terminal.map(Terminal::resume);
+                send(SIGCONT);
+            }
             signal => send(signal),
         }
     }

@@ -1,7 +1,7 @@
 //! The services that run alongside a command: its view, its terminal, its network and its sockets.
 
 use std::ffi::OsString;
-use std::io::{self, stdin};
+use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
@@ -30,6 +30,7 @@ use crate::sandbox::channel::Message;
 use crate::sandbox::layout::Layout;
 use crate::sandbox::{Handle, Sandbox};
 use crate::terminal::{Slave, Terminal};
+use crate::tunnel::Tunnel;
 use crate::view::{View, ViewFilesystem, watcher};
 
 /// The number of threads that serve FUSE requests. Each pending prompt occupies one.
@@ -84,13 +85,12 @@ impl CommandServices<'_> {
             }
             if let Some(terminal) = terminal {
                 scope.spawn(move || {
-                    whenever_readable(stdin().as_fd(), ended, || terminal.relay_input());
+                    terminal.relay_input(ended, || handle.signal(libc::SIGCONT));
                 });
                 scope.spawn(|| terminal.relay_output());
             }
             let ticking = scope.spawn(|| self.tick(ended, kernel, handle));
-            let status = sandbox
-                .wait(|| self.say(&format!("the command has ended; waiting for the others in this run, which `nexus run stop {}` ends", self.name)));
+            let status = sandbox.wait(|message| self.report(message));
             drop(ending);
             last_signal.close();
             status.map(|status| {
@@ -147,6 +147,7 @@ impl CommandServices<'_> {
             terminal: Mutex::new(self.terminal.cloned()),
             checks_opens,
             sandbox: sandbox.handle()?,
+            tunnel: Tunnel::new(self.folder.to_owned()),
             kernel: Arc::clone(&notifier),
         };
         let mut config = fuser::Config::default();
@@ -162,6 +163,15 @@ impl CommandServices<'_> {
                 .could_not("serve the run's filesystem", "/dev/fuse")?
                 .notifier(),
         ))
+    }
+
+    fn report(&self, message: Message) {
+        match message {
+            Message::Waiting => self.say(&format!("the command has ended; waiting for the others in this run, which `nexus run stop {}` ends", self.name)),
+            Message::Stopped => self.terminal.iter().for_each(|terminal| terminal.suspend()),
+            Message::Abandoned(names) => self.notice(&format!("these background processes were ended with the run: {}", names.join(", "))),
+            _ => {}
+        }
     }
 
     fn say(&self, text: &str) {
@@ -245,7 +255,12 @@ impl CommandServices<'_> {
     fn answer(&self, requests: &UnixListener, kernel: &Notifier) -> bool {
         // The client reports any failure of its connection.
         let _ = requests.accept().and_then(|(stream, _)| {
-            control::answer(stream, |mut request: Request| {
+            control::answer(stream, |mut request: Request, is_from_command| {
+                if is_from_command && !request.is_for_commands() {
+                    return Err(Error::invalid(
+                        "a command cannot keep or drop its own changes; ask the user to",
+                    ));
+                }
                 if let (Request::Mark(label), Some(network)) = (&mut request, self.network) {
                     *label = network.hide(label.as_ref()).to_string_lossy().into_owned();
                 }

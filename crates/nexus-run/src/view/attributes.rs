@@ -47,7 +47,7 @@ impl View {
             ino: INodeNo(OTHER_STAGED | number_of(path)),
             size,
             blocks: 0,
-            atime: time,
+            atime: thing.accessed.map_or(time, clock::time),
             mtime: time,
             ctime: time,
             crtime: time,

@@ -1,7 +1,7 @@
 //! The FUSE requests that modify the view. Each change is recorded as one line of the journal.
 
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{File, FileTimes};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -10,13 +10,13 @@ use std::sync::Arc;
 use fuser::{Errno, FileAttr, Owner};
 
 use super::nodes::Ino;
-use super::{Cached, Done, RequiredAccess, View, VisibleEntry};
-use crate::clock;
+use super::{Cached, Done, RequiredAccess, View};
 use crate::file_state::{self, Body, FileState, Stamp};
 use crate::files::real;
 use crate::journal::{Action, Record};
 use crate::paths::{AnyPath, moved};
 use crate::stage::{Entry, Set};
+use crate::{clock, sqlite};
 
 /// The kind of entry to create.
 pub(super) enum New {
@@ -31,6 +31,7 @@ pub(super) struct Attributes {
     pub(super) gid: Option<u32>,
     pub(super) size: Option<u64>,
     pub(super) modified: Option<i64>,
+    pub(super) accessed: Option<i64>,
 }
 
 /// Whether a change builds on the existing content of a file or discards it.
@@ -44,12 +45,13 @@ impl View {
     /// Returns the update that puts `now` at a path. The first change records the real file's
     /// state. When a real text file is replaced, a copy is saved as the merge base.
     fn set(&mut self, path: &Path, now: Option<FileState>, bytes: Bytes) -> io::Result<Set> {
-        let mut entry = match (self.run.state.stage.get(path), self.real(path)) {
-            (Some(entry), _) => entry.clone(),
-            (None, found) => match found? {
+        let mut entry = match self.run.state.stage.get(path) {
+            Some(entry) => entry.clone(),
+            None => match self.real(path)? {
                 None => Entry::new(None, None),
                 Some(found) => Entry {
                     stale: found.is_file() && self.is_stale(path, &found, bytes),
+                    database: found.is_file() && sqlite::is_database(path, found.len()),
                     ..Entry::new(Some(real::state_of(path, &found)?), None)
                 },
             },
@@ -70,14 +72,14 @@ impl View {
     /// Returns whether a real file was changed outside the run, and the run is about to overwrite
     /// that change without having read it.
     fn is_stale(&self, path: &Path, found: &std::fs::Metadata, bytes: Bytes) -> bool {
-        let read = self
-            .nodes
-            .at(path)
-            .and_then(|ino| self.nodes.get(ino).ok()?.read);
         let changed = file_state::changed(found);
-        match read {
+        match self.last_read(path) {
             Some(read) => read != Stamp::of(found),
-            None => bytes == Bytes::Discarded && changed > self.run.state.looking_since,
+            None => {
+                bytes == Bytes::Discarded
+                    && changed > self.looking_since
+                    && self.kept.get(path) != Some(&Stamp::of(found))
+            }
         }
     }
 
@@ -86,8 +88,9 @@ impl View {
         did: Action,
         path: &Path,
         to: Option<&Path>,
-        sets: Vec<Set>,
+        mut sets: Vec<Set>,
     ) -> io::Result<()> {
+        self.attribute(&mut sets);
         let (by, to) = (self.callers.process(), to.map(|to| AnyPath(to.to_owned())));
         self.run.append(Record::Changed {
             by,
@@ -157,6 +160,14 @@ impl View {
         Ok((found.ok_or(Errno::EIO)?, lasts))
     }
 
+    /// Checks that an inode may be changed, and returns its path and its state once that has pinned it.
+    fn changeable(&mut self, ino: Ino) -> Done<(Arc<Path>, FileState)> {
+        self.check_open(ino, RequiredAccess::Change)?;
+        let (path, shown) = self.of(ino)?;
+        let thing = shown.thing(&path)?;
+        Ok((path, thing))
+    }
+
     fn free_name(&mut self, directory: Ino, name: &OsStr) -> Done<PathBuf> {
         let path = self.child(directory, name)?;
         self.permit(&path, RequiredAccess::Change)?;
@@ -193,6 +204,7 @@ impl View {
             uid: by.uid,
             gid: by.gid,
             modified: clock::now(),
+            accessed: None,
         };
         if above.mode & libc::S_ISGID != 0 {
             thing.gid = above.gid;
@@ -219,12 +231,12 @@ impl View {
         name: &OsStr,
     ) -> Done<Cached<FileAttr>> {
         let to = self.free_name(directory, name)?;
-        let (from, shown) = self.of(ino)?;
-        self.permit(&from, RequiredAccess::Change)?;
+        let (from, thing) = self.changeable(ino)?;
+        self.note_reading(&from)?;
         if self.nodes.get(ino)?.orphan.is_some() {
             return Err(Errno::ENOENT.into());
         }
-        let thing = self.copy_up(&from, shown.thing(&from)?)?;
+        let thing = self.copy_up(&from, thing)?;
         let sets = vec![
             self.set(&from, Some(thing.clone()), Bytes::Taken)?,
             self.set(&to, Some(thing), Bytes::Discarded)?,
@@ -278,6 +290,7 @@ impl View {
         }
         let mut sets = Vec::new();
         for (path, thing) in moving {
+            self.note_reading(&path)?;
             let thing = self.copy_up(&path, thing)?;
             sets.push(self.set(&path, None, Bytes::Taken)?);
             sets.push(self.set(&moved(&path, &from, &to), Some(thing), Bytes::Discarded)?);
@@ -291,14 +304,15 @@ impl View {
             .into_iter()
             .for_each(|(_, ino)| self.watches.remove(ino));
         self.nodes.rename(&from, &to);
-        Ok(())
+        Ok(self.save_renewals()?)
     }
 
     pub(super) fn write(&mut self, ino: Ino, offset: u64, data: &[u8]) -> Done<()> {
         let file = self.fresh_content(ino, Action::Write, Bytes::Taken)?;
         let end = offset.saturating_add(data.len() as u64);
         self.run.contents.resize(&file, |size| size.max(end))?;
-        Ok(file.write_all_at(data, offset)?)
+        file.write_all_at(data, offset)?;
+        Ok(self.save_renewals()?)
     }
 
     /// Returns a writable content for a file, creating a new one if the file is real or a point
@@ -306,14 +320,16 @@ impl View {
     fn fresh_content(&mut self, ino: Ino, did: Action, bytes: Bytes) -> Done<Arc<File>> {
         let (path, shown) = self.of(ino)?;
         let (thing, thread) = (shown.thing(&path)?, self.callers.thread);
-        if matches!(thing.body, Body::Staged(content) if self.fresh.contains(&content)) {
+        if matches!(thing.body, Body::Staged(content) if self.fresh.contains(&content))
+            && (self.nodes.get(ino)?.writer == thread || !self.is_first_foreign_change(&path))
+        {
             let node = self.nodes.get_mut(ino)?;
             if std::mem::replace(&mut node.writer, thread) != thread && node.orphan.is_none() {
                 self.commit(did, &path, None, Vec::new())?;
             }
             return self.readable(ino);
         }
-        self.permit(&path, RequiredAccess::Change)?;
+        let (path, thing) = self.changeable(ino)?;
         let contents = &self.run.contents;
         let content = match bytes {
             Bytes::Discarded => contents.create()?.0,
@@ -340,9 +356,13 @@ impl View {
         }
         let (shown, _) = self.get_attributes(ino)?;
         let is_file = shown.kind == fuser::FileType::RegularFile;
-        if let Some(modified) = set.modified.filter(|_| is_file) {
+        let sets_times = set.modified.or(set.accessed).is_some();
+        if sets_times && is_file {
+            let times = FileTimes::new()
+                .set_modified(set.modified.map_or(shown.mtime, clock::time))
+                .set_accessed(set.accessed.map_or(shown.atime, clock::time));
             self.fresh_content(ino, Action::Touch, Bytes::Taken)?
-                .set_modified(clock::time(modified))?;
+                .set_times(times)?;
         }
         let mode = set
             .mode
@@ -355,17 +375,17 @@ impl View {
         let did = match () {
             () if uid.or(gid).is_some() => Action::Chown,
             () if mode.is_some() => Action::Chmod,
-            () if set.modified.is_some() && !is_file => Action::Touch,
+            () if sets_times && !is_file => Action::Touch,
             () => return self.get_attributes(ino),
         };
-        let (path, old) = self.of(ino)?;
-        self.permit(&path, RequiredAccess::Change)?;
-        let old = VisibleEntry::thing(old, &path)?;
+        let (path, old) = self.changeable(ino)?;
         let new = FileState {
             mode: mode.unwrap_or(old.mode),
             uid: uid.unwrap_or(old.uid),
             gid: gid.unwrap_or(old.gid),
             modified: set.modified.unwrap_or_else(|| clock::nanos(shown.mtime)),
+            accessed: Some(set.accessed.unwrap_or_else(|| clock::nanos(shown.atime)))
+                .filter(|_| !is_file),
             ..self.copy_up(&path, old.clone())?
         };
         self.replace(ino, &old, new, did, Bytes::Taken)?;

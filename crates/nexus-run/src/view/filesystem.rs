@@ -12,20 +12,21 @@ use std::time::{Duration, SystemTime};
 
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
-    INodeNo, InitFlags, KernelConfig, LockOwner, Notifier, OpenFlags, Owner, RenameFlags,
-    ReplyAttr, ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs,
-    ReplyWrite, Request, TimeOrNow, WriteFlags,
+    INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, Notifier, OpenFlags, Owner,
+    RenameFlags, ReplyAttr, ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl,
+    ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 use parking_lot::Mutex;
 
 use super::changing::{Attributes, New};
-use super::{Cached, Done, Question, RequiredAccess, Stop, View, watcher};
+use super::{Cached, Done, Question, RequiredAccess, Stop, UNCACHED, View, watcher};
 use crate::clock;
 use crate::file_state::Body;
 use crate::journal::Record;
 use crate::rules::{self, Access, Rule};
 use crate::sandbox::Handle;
 use crate::terminal::Terminal;
+use crate::tunnel::Tunnel;
 
 /// A view shared by the threads that serve FUSE requests.
 pub(crate) struct ViewFilesystem {
@@ -37,6 +38,7 @@ pub(crate) struct ViewFilesystem {
     /// checked, but programs expect the error from `open`.
     pub(crate) checks_opens: bool,
     pub(crate) sandbox: Handle,
+    pub(crate) tunnel: Tunnel,
     pub(crate) kernel: Arc<OnceLock<Notifier>>,
 }
 
@@ -45,7 +47,14 @@ impl ViewFilesystem {
         let mut view = self.view.lock();
         let view = view.as_mut().ok_or(Errno::EIO)?;
         view.callers.thread = request.pid();
-        work(view)
+        let done = work(view);
+        for ino in view.resized.drain(..) {
+            // A negative offset leaves the pages alone, so the kernel waits for no request.
+            self.kernel
+                .get()
+                .map(|kernel| kernel.inval_inode(ino, -1, 0));
+        }
+        done
     }
 
     /// Serves a request, prompting the user if a rule requires it. Other requests continue while
@@ -211,10 +220,18 @@ impl Filesystem for ViewFilesystem {
             Ok(found)
         });
         self.sandbox.prefetch(to_list);
-        entry(
-            reply,
-            found.map(|(found, lasts)| (found.unwrap_or(NOTHING), lasts)),
-        );
+        let found = found.map(|(found, lasts)| (found.unwrap_or(NOTHING), lasts));
+        match (found, self.kernel.get()) {
+            (Ok((FileAttr { ino, .. }, UNCACHED)), Some(kernel)) => {
+                let kernel = kernel.clone();
+                // Dropping the pages waits for reads, which need this thread. Without a thread, the reply is `EIO`.
+                let _ = std::thread::Builder::new().spawn(move || {
+                    watcher::tell(&kernel, vec![watcher::Outdated::Inode(ino)]);
+                    entry(reply, found);
+                });
+            }
+            _ => entry(reply, found),
+        }
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, lookups: u64) {
@@ -235,7 +252,7 @@ impl Filesystem for ViewFilesystem {
         uid: Option<u32>,
         gid: Option<u32>,
         size: Option<u64>,
-        _accessed: Option<TimeOrNow>,
+        accessed: Option<TimeOrNow>,
         modified: Option<TimeOrNow>,
         _changed: Option<SystemTime>,
         _: Option<FileHandle>,
@@ -246,20 +263,25 @@ impl Filesystem for ViewFilesystem {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let modified = modified.map(|time| match time {
+        let nanos = |time| match time {
             TimeOrNow::SpecificTime(time) => clock::nanos(time),
             TimeOrNow::Now => clock::now(),
-        });
+        };
         let set = Attributes {
             mode,
             uid,
             gid,
             size,
-            modified,
+            modified: modified.map(nanos),
+            accessed: accessed.map(nanos),
         };
         attributes(
             reply,
-            self.serve(request, |view| view.set_attributes(ino, &set)),
+            self.serve(request, |view| {
+                let changed = view.set_attributes(ino, &set)?;
+                view.save_renewals()?;
+                Ok(changed)
+            }),
         );
     }
 
@@ -415,10 +437,11 @@ impl Filesystem for ViewFilesystem {
         let read = |view: &mut View| {
             // Opening the other files could prompt the user, or be logged as refused.
             let counts = offset == 0 && !self.checks_opens;
-            Ok((
-                view.readable(ino)?,
-                counts.then(|| view.count_read(ino)).flatten(),
-            ))
+            let (file, node) = (view.readable(ino)?, view.nodes.get(ino)?);
+            if node.lasts == UNCACHED {
+                view.note_reading(&node.path())?;
+            }
+            Ok((file, counts.then(|| view.count_read(ino)).flatten()))
         };
         let file = match self.serve(request, read) {
             Ok((file, prefetch)) => {
@@ -490,6 +513,20 @@ impl Filesystem for ViewFilesystem {
             Ok(()) => reply.ok(),
             Err(errno) => reply.error(errno),
         }
+    }
+
+    fn ioctl(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        _: FileHandle,
+        _: IoctlFlags,
+        command: u32,
+        data: &[u8],
+        _: u32,
+        reply: ReplyIoctl,
+    ) {
+        self.tunnel.serve(request.pid(), command, data, reply);
     }
 
     fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {

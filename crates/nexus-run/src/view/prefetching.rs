@@ -31,7 +31,7 @@ impl View {
     pub(super) fn count_read(&mut self, file: Ino) -> Option<Prefetch> {
         let directory = self.nodes.at(parent(&self.nodes.get(file).ok()?.path()))?;
         // A file that changed outside the run counts as seen once it is read, so leave that to the command.
-        self.count(directory, Some(self.run.state.looking_since))
+        self.count(directory, Some(self.looking_since))
     }
 
     fn count(&mut self, directory: Ino, files_before: Option<i64>) -> Option<Prefetch> {
@@ -45,7 +45,13 @@ impl View {
         // Listing must neither prompt the user nor be logged as refused.
         let is_readable = matches!(self.verdict(&path).access, Access::Allow | Access::ReadOnly);
         let is_small = self.get_attributes(directory).ok()?.0.size <= DIRECTORY_BYTES_MAX;
-        (is_readable && is_small).then(|| Prefetch {
+        let reads_tokens = files_before.is_some()
+            && self
+                .settings
+                .tokens
+                .iter()
+                .any(|(file, _)| parent(file) == &*path);
+        (is_readable && is_small && !reads_tokens).then(|| Prefetch {
             directory: AnyPath(path.to_path_buf()),
             files_before,
         })

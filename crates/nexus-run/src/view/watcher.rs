@@ -15,19 +15,9 @@ use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
 use super::nodes::Ino;
 use super::{Done, UNWATCHED, View, WATCHED};
+use crate::files::real;
 use crate::paths::parent;
 use crate::stage::Entry;
-
-/// The `statfs(2)` magic numbers of filesystems that can change without this kernel noticing: NFS,
-/// CIFS, SMB2, FUSE, 9P and Ceph.
-const SHARED_FILESYSTEMS: [u32; 6] = [
-    0x6969,
-    0xFF53_4D42,
-    0xFE53_4D42,
-    0x6573_5546,
-    0x0102_1997,
-    0x00C3_6400,
-];
 
 pub(crate) struct Watches {
     /// `None` if the user's limit of inotify instances has been reached.
@@ -72,7 +62,7 @@ impl Watches {
             .inotify
             .as_ref()
             .filter(|_| self.directories.len() < self.most)?;
-        if SHARED_FILESYSTEMS.contains(&(rustix::fs::statfs(directory).ok()?.f_type as u32)) {
+        if real::is_shared(directory) {
             return None;
         }
         let names = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
@@ -167,12 +157,17 @@ impl View {
                     .get(&path)
                     .is_none_or(Entry::is_untouched)
                 {
-                    self.outdate(
-                        &path,
-                        !event
-                            .events()
-                            .intersects(ReadFlags::MODIFY | ReadFlags::ATTRIB),
-                    );
+                    // A kept directory keeps its name, because it may be a working directory.
+                    let is_kept = event
+                        .events()
+                        .contains(ReadFlags::CREATE | ReadFlags::ISDIR)
+                        && self.nodes.at(&path).is_some_and(|ino| {
+                            matches!(self.watches.of_directory.get(&ino), Some(Some(_)))
+                        });
+                    let is_same = event
+                        .events()
+                        .intersects(ReadFlags::MODIFY | ReadFlags::ATTRIB);
+                    self.outdate(&path, !is_kept && !is_same);
                 }
             }
             if news.is_buffer_empty() {

@@ -187,6 +187,8 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         maxdepth: int | None = None,
         **options: Any,
     ) -> None:
+        if recursive or has_magic(str(lpath)):
+            _refuse_data_folders(lpath, recursive, maxdepth)
         lpath, rpath = _paired(LocalFileSystem(), lpath, self, rpath, recursive, maxdepth)
         super().put(lpath, rpath, recursive, callback, maxdepth, **options)
 
@@ -446,6 +448,20 @@ def _paired(
     if isinstance(target_fs, LocalFileSystem):
         check_contained(destination, targets)
     return sources, targets
+
+
+def _refuse_data_folders(source: Any, recursive: bool, maxdepth: int | None) -> None:
+    """Raises if an upload would include a node's data folder that it does not name."""
+    local = LocalFileSystem()
+    named = [local._strip_protocol(path) for path in (source if isinstance(source, list) else [source])]
+    for top in named:
+        for path in local.expand_path([top], recursive, maxdepth, assume_literal=os.path.exists(top)):
+            folder, name = posixpath.split(path)
+            is_marker = name == "FORMAT" and folder not in named and os.path.isfile(path)
+            if is_marker and local.head(path).startswith(b"nexus data folder"):
+                raise PermissionError(
+                    f"{folder} is a node's data folder, with everybody's files; list the other sources, or name it"
+                )
 
 
 def _topmost(paths: list[str]) -> list[str]:

@@ -221,6 +221,12 @@ impl Install {
                 "restart {} to use the server",
                 self.program.name()
             ));
+            if matches!(self.program, Program::Codex) && !self.read_only {
+                note(&format!(
+                    "Codex asks before each change through this server, and `codex exec` refuses it; to allow them, add \
+                     default_tools_approval_mode = \"approve\" under [mcp_servers.{name}]"
+                ));
+            }
         }
         Ok(())
     }

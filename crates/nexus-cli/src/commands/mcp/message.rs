@@ -40,9 +40,20 @@ struct Params {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Meta {
+pub(super) struct Meta {
     #[serde(rename = "io.modelcontextprotocol/protocolVersion")]
     version: Option<String>,
+    #[serde(rename = "threadId", deserialize_with = "if_text")]
+    pub(super) thread_id: Option<String>,
+    #[serde(rename = "sessionId", deserialize_with = "if_text")]
+    pub(super) session_id: Option<String>,
+    #[serde(rename = "claudecode/toolUseId")]
+    pub(super) claude_call: Option<Value>,
+}
+
+/// Another client may use the same key for something else.
+fn if_text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(Value::deserialize(from)?.as_str().map(str::to_owned))
 }
 
 impl Message {
@@ -63,6 +74,10 @@ impl Message {
 
     pub(super) fn id(&self) -> Option<&Value> {
         self.head.id.as_ref()
+    }
+
+    pub(super) fn meta(&self) -> &Meta {
+        &self.params.meta
     }
 
     fn is(&self, method: &str) -> bool {

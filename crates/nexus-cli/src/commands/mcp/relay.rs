@@ -19,6 +19,7 @@ use serde_json::Value;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::Out;
+use super::conversation::Conversation;
 use super::message::{Message, VERSION};
 
 mod response;
@@ -26,6 +27,9 @@ mod response;
 use response::NodeResponse;
 
 const SESSION: HeaderName = HeaderName::from_static("mcp-session-id");
+/// The header whose value the node uses to track which files this client has read.
+const CONVERSATION: HeaderName = HeaderName::from_static("x-nexus-conversation");
+const NEXUS_SESSION: HeaderName = HeaderName::from_static("x-nexus-session");
 const READY: &[u8] = br#"{"jsonrpc":"2.0","method":"notifications/initialized"}"#;
 /// The delay before reconnecting when the node's notification stream has ended.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -34,6 +38,8 @@ pub(super) struct Relay {
     url: String,
     /// The headers that identify the caller.
     headers: HeaderMap,
+    /// The conversation that the client named last, or one that stands for this process.
+    conversation: Mutex<Conversation>,
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     session: Mutex<Session>,
     /// Held while the connection is reinitialised, so that only one task does it.
@@ -56,6 +62,7 @@ struct Session {
 impl Relay {
     pub(super) fn new(
         headers: HeaderMap,
+        conversation: Conversation,
         url: String,
         trust: Trust,
         out: Arc<Out>,
@@ -71,6 +78,7 @@ impl Relay {
         Ok(Self {
             url,
             headers,
+            conversation: Mutex::new(conversation),
             client: Client::builder(TokioExecutor::new()).build(connector),
             session: Mutex::default(),
             beginning: tokio::sync::Mutex::default(),
@@ -84,7 +92,7 @@ impl Relay {
         if let Some((_, true)) = message.subscribes() {
             self.forward_notifications().await?;
         }
-        let mut answer = self.post(&message.line, message.headers()).await?;
+        let mut answer = self.post(&message.line, self.headers_of(message)).await?;
         while let Some(mut told) = answer.next().await? {
             // The node's error has no id if it could not parse the request, so add the id.
             if let (Some(_), None, Some(id)) = (told.get("error"), told.get("id"), message.id()) {
@@ -108,6 +116,20 @@ impl Relay {
             }
         }
         Ok(())
+    }
+
+    fn headers_of(&self, message: &Message) -> HeaderMap {
+        let (mut headers, mut conversation) = (message.headers(), self.conversation.lock());
+        if let Some(named) = Conversation::of(message.meta()) {
+            *conversation = named;
+        }
+        let value = |text: &str| text.parse().expect("printable ASCII");
+        headers.insert(CONVERSATION, value(&conversation.context));
+        // A session that the user has named covers all conversations.
+        if !self.headers.contains_key(NEXUS_SESSION) {
+            headers.insert(NEXUS_SESSION, value(&conversation.session));
+        }
+        headers
     }
 
     /// Closes the MCP connection, because a node keeps only a limited number of them.

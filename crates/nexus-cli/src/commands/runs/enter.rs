@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nexus_client::{Kind, Result};
 use nexus_run::{Ended, Reply, Request, Run, Runs, Session, Summary};
+use nexus_service_api::{Entropy, SystemEntropy};
 use tokio::time::Instant;
 
 use super::{Flags, drop_run, here, on_node, show};
@@ -25,7 +26,11 @@ pub(super) async fn begin(
     command: Vec<OsString>,
 ) -> Result<()> {
     let (is_named, session) = (name.is_some(), flags.session(command)?);
-    let name = name.unwrap_or_else(|| runs.free_name());
+    let name = name.unwrap_or_else(|| match on {
+        // The name becomes that of a session, which outlives the run and is shared with other machines.
+        Some(_) => format!("{}-{:010x}", runs.free_name(), SystemEntropy.id() >> 88),
+        None => runs.free_name(),
+    });
     runs.check_free(&name)?;
     let fork = match on {
         Some(origin) => Some(on_node::fork(app, &origin, &name).await?),
@@ -35,8 +40,9 @@ pub(super) async fn begin(
     let Ended {
         summary, took, run, ..
     } = first(app, run, runs, session).await?;
+    let is_spent = summary.lines.is_empty() && !is_named && !run.holds_anything();
     drop(run);
-    if summary.lines.is_empty() && !is_named {
+    if is_spent {
         drop_run(app, runs, &name, false).await?;
     }
     print_summary(app, flags, &summary, Some(took), show::Advice::Given)
@@ -100,7 +106,7 @@ enum Entered {
     /// No command is running, and the run is locked for this one.
     Taken(Box<Run>),
     /// The command has run beside another one. The summary has the changes of both in that time.
-    Joined(Summary),
+    Joined(Box<Summary>),
 }
 
 async fn take_or_join(
@@ -130,7 +136,7 @@ async fn take_or_join(
             if status != 0 {
                 summary.notices = runs.look(name)?.notices().to_vec();
             }
-            return Ok(Entered::Joined(summary));
+            return Ok(Entered::Joined(Box::new(summary)));
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -184,11 +190,12 @@ fn print_summary(
     advice: show::Advice,
 ) -> Result<()> {
     match flags.quiet {
-        // These say why a command failed.
+        // These say why a command failed, or what it did that cannot be dropped.
         true => {
             summary
                 .notices
                 .iter()
+                .chain(&show::tokens_read(summary))
                 .for_each(|notice| crate::report::warn(notice));
             Ok(())
         }

@@ -1,5 +1,5 @@
 //! The agent hook, which an agent's program calls after each tool call. It creates a point and
-//! reports the changed files to the model.
+//! reports the changed files to the model. At the start of a conversation, it tells `nexus mcp` the id.
 //!
 //! Claude Code, Codex CLI and Gemini CLI send the event's name in `hook_event_name`, and read the
 //! reply from `hookSpecificOutput`. Copilot CLI uses neither field.
@@ -12,25 +12,24 @@ use serde_json::{Value, json};
 
 use super::show;
 use crate::app::App;
+use crate::commands::mcp::conversation;
+use crate::format::shell_word;
 use crate::style::Style;
 
 /// The maximum size of an event, which includes the tool's whole output.
 const EVENT_BYTES_MAX: u64 = 64 << 20;
-
-/// Paths in which the agents' programs constantly write their own state. They are not reported.
-const AGENT_STATE_PATHS: [&str; 5] = [
-    "~/.claude",
-    "~/.codex",
-    "~/.copilot",
-    "~/.gemini",
-    "~/.cache/",
-];
 
 /// Handles one event. Outside a run it prints nothing, so the hook can stay installed.
 pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
     // Create the point even if the event cannot be parsed.
     let event: Value =
         serde_json::from_reader(stdin().lock().take(EVENT_BYTES_MAX)).unwrap_or_default();
+    if let (Some("SessionStart"), Some(id)) = (
+        event["hook_event_name"].as_str(),
+        event["session_id"].as_str(),
+    ) {
+        return conversation::announce(id);
+    }
     let mut labels = ["/tool_input/command", "/tool_name", "/toolName"].into_iter();
     let label = labels
         .find_map(|place| event.pointer(place)?.as_str())
@@ -41,18 +40,17 @@ pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
     let Some(Reply::Summary(mut summary)) = reply else {
         return Ok(());
     };
-    summary.lines.retain(|line| {
-        !AGENT_STATE_PATHS
-            .iter()
-            .any(|own| line.path.starts_with(own))
-    });
+    summary
+        .lines
+        .retain(|line| !line.path.starts_with("~/.cache/"));
     if summary.lines.is_empty() {
         return Ok(());
     }
     let text = format!(
         "Files changed by this step:\n{}\nIf any of these changes were unintended, revert \
-         the step with: nexus run back {} {}",
+         the step with: {} run back {} {}",
         show::lines(&summary.lines, Style::default()).join("\n"),
+        program(),
         summary.run,
         summary.since
     );
@@ -63,4 +61,16 @@ pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
         None => json!({"additionalContext": text}),
     };
     app.out.line(&answer.to_string())
+}
+
+/// Returns this program as the agent must name it: a login shell resets `PATH`, and a sandbox replaces `/dev`.
+fn program() -> String {
+    let path = std::env::current_exe()
+        .ok()
+        .filter(|path| !path.starts_with("/dev"));
+    shell_word(
+        path.as_ref()
+            .and_then(|path| path.to_str())
+            .unwrap_or("nexus"),
+    )
 }

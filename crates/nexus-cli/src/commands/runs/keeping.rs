@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use nexus_client::{Error, Result};
-use nexus_run::{FileDiff, KeepOptions, OnConflict, Places, Runs, State};
+use nexus_run::{
+    AnyPath, FileDiff, KeepOptions, OnConflict, Places, Reply, Request, Run, Runs, State,
+};
 
 use super::show::{self, Direction};
 use super::{drop_run, here, on_node};
@@ -63,15 +65,21 @@ impl Keep {
             markers,
             ..
         } = self;
-        let options = KeepOptions {
-            paths,
+        let mut options = KeepOptions {
+            paths: paths.into_iter().map(AnyPath).collect(),
+            picked: None,
             on_conflict,
             markers,
             branch,
             dry_run,
         };
-        let mut run = runs.take(&name)?;
+        if patch && runs.is_running(&name) {
+            // After a point, the command's writes no longer change the files that are shown.
+            runs.ask(&name, &Request::Mark("before choosing".to_owned()))?;
+        }
+        let run = runs.look(&name)?;
         if let Some(fork) = run.fork() {
+            let _unused = runs.take(&name)?;
             if patch || branch || markers {
                 return Err(Error::unsupported(
                     "a run on a node is merged as a whole; leave out --patch, --branch and --markers",
@@ -84,7 +92,7 @@ impl Keep {
             }
         }
         show::warn_if_torn(run.may_be_torn());
-        let outcome = if patch {
+        if patch {
             let (style, mut has_quit) = (
                 Style {
                     color: has_colors(&stderr()),
@@ -92,16 +100,14 @@ impl Keep {
                 },
                 false,
             );
-            run.keep_picked(&options, |file, hunks| {
+            options.picked = Some(run.pick(&options.paths, |file, hunks| {
                 pick(file, hunks, style, &mut has_quit)
-            })?
-        } else {
-            run.keep(&options)?
-        };
+            })?);
+        }
         show::outcome(
             app,
             &name,
-            &outcome,
+            &runs.ask(&name, &Request::Keep(options))?,
             if dry_run {
                 Direction::DryRun
             } else {
@@ -160,12 +166,16 @@ pub(super) struct Discard {
     #[arg(required_unless_present = "all", value_name = "NAME")]
     names: Vec<String>,
     /// Discard only the changes at or below this path, and leave the rest of the run; can be repeated
-    #[arg(long = "path", value_name = "PATH", conflicts_with_all = ["all", "force"])]
+    #[arg(long = "path", value_name = "PATH", conflicts_with_all = ["all", "force", "everything"])]
     changed: Vec<PathBuf>,
     /// Drop all runs of this project, except those in which a command is running
     #[arg(long, conflicts_with = "names")]
     all: bool,
-    /// Do not ask about commits that exist only in the run, and also delete a run whose keep was
+    /// Also take back the conversations and caches that agents saved, and keep nothing for `keep-on-drop`; a
+    /// renewed login stays, because the earlier one no longer works
+    #[arg(long)]
+    everything: bool,
+    /// Do not ask about commits, worktrees and logins that exist only in the run, and also delete a run whose keep was
     /// interrupted; the real files are left as they are
     #[arg(long)]
     force: bool,
@@ -195,9 +205,16 @@ impl Discard {
             ));
         };
         on_node::check_is_local(runs, name)?;
-        let mut run = runs.take(name)?;
-        let dropped = run.drop_paths(&self.changed)?;
-        if run.commits().is_ok_and(|commits| !commits.is_empty()) {
+        let paths = self.changed.iter().cloned().map(AnyPath).collect();
+        let dropped = match runs.ask(name, &Request::Drop(paths))? {
+            Reply::Dropped(dropped) => dropped,
+            other => return Err(other.unexpected()),
+        };
+        if runs
+            .look(name)?
+            .commits()
+            .is_ok_and(|commits| !commits.is_empty())
+        {
             report::warn("the run's commits are unchanged, and may still contain these changes");
         }
         let (files, point) = (count(dropped.files, "file"), dropped.point);
@@ -209,26 +226,15 @@ impl Discard {
     async fn drop(&self, app: &mut App, runs: &Runs, name: &str) -> Result<()> {
         // `drop_run` reports why a run cannot be opened, or drops it anyway if it is unreadable.
         if let Ok(mut run) = runs.take(name) {
-            match run.commits() {
-                Ok(commits) => self.confirm(name, &commits)?,
-                Err(error) => report::warn(&format!(
-                    "{name} may have commits that exist nowhere else: {error}"
-                )),
-            }
-            if let Some(outcome) = run.keep_agent_state()? {
-                report::note(&format!(
-                    "kept {} that `keep-on-drop` names",
-                    count(outcome.files, "file")
-                ));
-                for path in outcome
-                    .skipped
-                    .iter()
-                    .chain(outcome.conflicts.iter().map(|it| &it.path))
-                {
-                    report::warn(&format!(
-                        "{path} also changed outside the run, and stays as it is"
-                    ));
+            if self.everything {
+                self.confirm(&run)?;
+                for it in run.withdraw_agent_state()? {
+                    report::warn(&format!("{} stays: {}", it.path, printable(&it.reason)));
                 }
+            } else {
+                run.save_agent_state()?;
+                self.confirm(&run)?;
+                keep_on_drop(&mut run)?;
             }
         }
         drop_run(app, runs, name, self.force).await?;
@@ -236,19 +242,36 @@ impl Discard {
             .show(|| serde_json::json!({"dropped": name}), |_| String::new())
     }
 
-    /// Warns of commits that would be lost. A person at a terminal must confirm that.
-    fn confirm(&self, name: &str, commits: &[String]) -> Result<()> {
-        if commits.is_empty() {
-            return Ok(());
+    /// Warns of what would be lost besides the project's changes. A person at a terminal must confirm that.
+    fn confirm(&self, run: &Run) -> Result<()> {
+        let name = run.name();
+        let or_warn = |found: Result<Vec<String>>, what: &str| {
+            found
+                .inspect_err(|error| {
+                    report::warn(&format!(
+                        "{name} may have {what} that exist nowhere else: {error}"
+                    ));
+                })
+                .unwrap_or_default()
+        };
+        let (commits, losses) = (
+            or_warn(run.commits(), "commits"),
+            or_warn(run.losses(), "files"),
+        );
+        for loss in &losses {
+            report::warn(&format!("dropping {name} discards {}", printable(loss)));
         }
-        report::warn(&format!(
-            "dropping {name} discards {} found nowhere else:",
-            count(commits.len() as u64, "commit")
-        ));
+        if !commits.is_empty() {
+            report::warn(&format!(
+                "dropping {name} discards {} found nowhere else:",
+                count(commits.len() as u64, "commit")
+            ));
+        }
         for commit in commits.iter().rev().take(COMMITS_SHOWN) {
             terminal::say(&format!("  {}", printable(commit)));
         }
         if self.force
+            || commits.is_empty() && losses.is_empty()
             || !stdin().is_terminal()
             || !stderr().is_terminal()
             || matches!(
@@ -259,9 +282,29 @@ impl Discard {
             return Ok(());
         }
         Err(Error::conflict(format!(
-            "the run was not dropped; save its work with `nexus run keep {name} --branch`"
+            "the run was not dropped; save its work with `nexus run keep {name} --branch`, or a file with `nexus run keep {name} PATH`"
         )))
     }
+}
+
+fn keep_on_drop(run: &mut Run) -> Result<()> {
+    if let Some(outcome) = run.keep_on_drop()? {
+        report::note(&format!(
+            "kept {} that `keep-on-drop` names",
+            count(outcome.files, "file")
+        ));
+        outcome.notes.iter().for_each(|note| report::warn(note));
+        for path in outcome
+            .skipped
+            .iter()
+            .chain(outcome.conflicts.iter().map(|it| &it.path))
+        {
+            report::warn(&format!(
+                "{path} also changed outside the run, and stays as it is"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the runs of the current project in which no command is running.

@@ -199,7 +199,7 @@ pub(super) async fn ask(
 }
 
 pub(super) async fn merge(app: &mut App, fork: &Fork, options: &KeepOptions) -> Result<()> {
-    if options.paths.iter().any(|path| path.as_os_str() != ".") {
+    if options.paths.iter().any(|path| path.0.as_os_str() != ".") {
         return Err(Error::unsupported(
             "a fork cannot be merged in part; keep the whole run, or give `.` to keep \
              only the fork",

@@ -3,14 +3,14 @@
 use std::io::stderr;
 use std::time::Duration;
 
-use nexus_client::{Error, Result, Timestamp};
+use nexus_client::{Result, Timestamp};
 use nexus_run::{
     Event, HostRule, Line, Listed, Mark, Outcome, Reply, Rule, State, Summary, Traffic,
 };
 
 use crate::app::App;
 use crate::exit::Exit;
-use crate::format::{count, printable, size};
+use crate::format::{count, printable, shell_word, size};
 use crate::style::{Paint, Style, has_colors};
 use crate::{json, report, terminal};
 
@@ -64,9 +64,6 @@ pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
             app.out
                 .show_value(summary, |style| whole(summary, None, Advice::None, style))
         }
-        Reply::Diff(_) => Err(Error::unavailable(
-            "the run answered with a diff that was not asked for; try again",
-        )),
         Reply::Points(points) => app.out.show_each_with_time(points, "time", |point, style| {
             format!(
                 "{:>3}  {}  {}",
@@ -75,6 +72,7 @@ pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
                 point.label
             )
         }),
+        _ => Err(reply.unexpected()),
     }
 }
 
@@ -114,12 +112,33 @@ fn whole(summary: &Summary, took: Option<Duration>, advice: Advice, style: Style
         };
         text.push(format!("refused by rules: {}{more}", first.join(", ")));
     }
+    text.extend(summary.conversations_saved.iter().map(|agent| {
+        format!("the conversations of {agent} are saved, and can be resumed outside the run")
+    }));
+    text.extend(tokens_read(summary));
     text.extend(network(summary));
     text.extend(summary.notices.iter().cloned());
     if advice == Advice::Given && !summary.lines.is_empty() {
         text.push(format!("keep it: nexus run keep {name}   look: nexus run diff {name}   drop it: nexus run drop {name}"));
     }
     text.join("\n")
+}
+
+pub(super) fn tokens_read(summary: &Summary) -> Vec<String> {
+    let (mut text, mut words) = (Vec::new(), Vec::new());
+    for (path, programs) in &summary.tokens_read {
+        let programs = Vec::from_iter(programs.iter().map(|it| printable(it))).join(", ");
+        text.push(format!("the tokens in {path} were read by {programs}"));
+        words.push(path.strip_prefix("~/").map_or_else(
+            || shell_word(path),
+            |rest| format!("~/{}", shell_word(rest)),
+        ));
+    }
+    text.extend(
+        (!words.is_empty())
+            .then(|| format!("hide them from now on: nexus run hide {}", words.join(" "))),
+    );
+    text
 }
 
 fn length(took: Duration) -> String {
@@ -277,7 +296,10 @@ pub(super) fn event(app: &mut App, event: &Event) -> Result<()> {
         })
 }
 
-pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Direction) -> Result<()> {
+pub(super) fn outcome(app: &mut App, name: &str, reply: &Reply, way: Direction) -> Result<()> {
+    let Reply::Outcome(outcome) = reply else {
+        return Err(reply.unexpected());
+    };
     if !outcome.applied || !outcome.marked.is_empty() {
         app.exit = Exit::Conflict;
     }

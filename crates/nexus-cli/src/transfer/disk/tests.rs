@@ -8,7 +8,7 @@ use super::*;
 
 fn walked(top: &Path) -> Vec<(String, DiskKind)> {
     let mut entries = Vec::new();
-    walk(top, &mut |entry| {
+    walk(top, &mut |_, _| true, &mut |entry| {
         entries.push((entry.relative, entry.kind));
         Next::Go
     })
@@ -83,7 +83,7 @@ fn a_walk_stops_when_told_to() {
     let top = tempfile::tempdir().unwrap();
     fs::write(top.path().join("a"), "").unwrap();
     let mut seen = 0;
-    walk(top.path(), &mut |_| {
+    walk(top.path(), &mut |_, _| true, &mut |_| {
         seen += 1;
         Next::Stop
     })

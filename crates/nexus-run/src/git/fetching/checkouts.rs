@@ -152,7 +152,9 @@ impl<'a> CheckoutMerge<'a> {
         as_branch: bool,
     ) -> Result<Option<Self>> {
         let of = |git: &Git| git.checkout(&checkout.git_dir);
-        let (Some(pinned), Some(own)) = (of(&sides.pinned), of(&sides.own)) else {
+        // A worktree that the run has added is compared with the main one.
+        let pinned = of(&sides.pinned).or_else(|| as_branch.then(|| sides.pinned.clone()));
+        let (Some(pinned), Some(own)) = (pinned, of(&sides.own)) else {
             return Ok(None);
         };
         let (pinned_head, own_head) = (pinned.head()?, own.head()?);
@@ -274,7 +276,22 @@ impl<'a> CheckoutMerge<'a> {
         let ([pinned, own, ..], run) = (&self.states, self.sides.scratch.run);
         let top = &self.checkout.work_tree;
         fetched.set_aside.push(top.clone());
-        let files = uncommitted::files(run, top, &mut fetched.committed)?;
+        let mut files = uncommitted::files(run, top, &mut fetched.committed)?;
+        let is_new = self.sides.pinned.checkout(&self.checkout.git_dir).is_none();
+        // A file that the run checked out and then removed has left no entry.
+        if let Some(head) = self
+            .own_head
+            .commit
+            .as_ref()
+            .filter(|_| is_new && !own.is_sparse())
+        {
+            let tracked = own.files(head, Path::new(""))?.into_keys();
+            files.extend(
+                tracked
+                    .filter(|path| run.state.stage.get(&top.join(path)).is_none())
+                    .map(|path| (path, None)),
+            );
+        }
         if files.is_empty() && self.own_head == pinned.head()? {
             return Ok(());
         }
@@ -303,7 +320,8 @@ impl<'a> CheckoutMerge<'a> {
             Some(name) => name.trim_start_matches("refs/heads/").to_owned(),
             None => refs.label_branch(&tip)?,
         };
-        let place = (*top != run.state.project).then(|| format!(" -C {}", run.shown(top)));
+        let place =
+            (*top != run.state.project && !is_new).then(|| format!(" -C {}", run.shown(top)));
         let why = if self.as_branch {
             ""
         } else {

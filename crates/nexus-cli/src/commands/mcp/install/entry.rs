@@ -3,9 +3,8 @@
 use std::ops::Range;
 
 use nexus_client::{Error, Result};
+pub(super) use nexus_run::MCP_KEYS as KEYS;
 
-/// The folder of the key files, inside the user's configuration folder.
-pub(super) const KEYS: &str = "mcp-keys";
 /// How many digits of the hash of the configuration file's path are in the name of a key file.
 pub(super) const HASH_DIGITS: usize = 12;
 
@@ -23,6 +22,12 @@ impl Entry {
         let quoted = |text: &String| serde_json::Value::from(text.as_str()).to_string();
         let args: Vec<_> = self.args.iter().map(quoted).collect();
         (quoted(&self.command), format!("[{}]", args.join(", ")))
+    }
+
+    /// Returns the command and its arguments as one JSON array.
+    pub(super) fn command_line(&self) -> String {
+        let (command, args) = self.values();
+        format!("[{command}, {}", &args[1..])
     }
 
     /// Finds the key file of an earlier installation. Its hash differs if the configuration has moved.
@@ -44,7 +49,13 @@ impl Entry {
         text: &str,
         field: &dyn Fn(&str) -> Option<Range<usize>>,
     ) -> Result<String> {
-        let own_args = field("args").filter(|args| self.key_name_in(&text[args.clone()]).is_some());
+        let is_own = |words: &Range<usize>| {
+            text[words.clone()].starts_with('[') && self.key_name_in(&text[words.clone()]).is_some()
+        };
+        if let Some(line) = field("command").filter(is_own) {
+            return Ok([&text[..line.start], &self.command_line(), &text[line.end..]].concat());
+        }
+        let own_args = field("args").filter(is_own);
         let (Some(old_command), Some(old_args)) = (field("command"), own_args) else {
             return Err(Error::invalid(
                 "the file already has a server with this name, which this command did not install \

@@ -11,6 +11,8 @@ use serde_json::value::RawValue;
 
 use super::entry::{Entry, line_end, malformed};
 
+/// The section of opencode, whose entries have their arguments in `command`.
+pub(super) const OPENCODE: &str = "mcp";
 const BOM: &str = "\u{feff}";
 
 pub(super) fn edit(text: &str, section: &str, entry: &Entry) -> Result<String> {
@@ -34,7 +36,13 @@ pub(super) fn edit(text: &str, section: &str, entry: &Entry) -> Result<String> {
         });
     }
     let (command, args) = entry.values();
-    let fields = format!("\t\"type\": \"stdio\",\n\t\"command\": {command},\n\t\"args\": {args}");
+    let fields = match section {
+        OPENCODE => format!(
+            "\t\"type\": \"local\",\n\t\"command\": {}",
+            entry.command_line()
+        ),
+        _ => format!("\t\"type\": \"stdio\",\n\t\"command\": {command},\n\t\"args\": {args}"),
+    };
     Ok(document.append(servers, 1, &format!("\"{name}\": {{\n{fields}\n}}")))
 }
 

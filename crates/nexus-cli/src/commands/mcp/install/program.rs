@@ -20,6 +20,8 @@ pub(super) enum Program {
     Codex,
     /// Gemini CLI
     Gemini,
+    /// opencode
+    Opencode,
 }
 
 impl Program {
@@ -42,6 +44,11 @@ impl Program {
             Self::Vscode => folder("XDG_CONFIG_HOME", ".config").join("Code/User/mcp.json"),
             Self::Codex => folder("CODEX_HOME", ".codex").join("config.toml"),
             Self::Gemini => folder("GEMINI_CLI_HOME", "").join(".gemini/settings.json"),
+            Self::Opencode => {
+                let commented =
+                    folder("XDG_CONFIG_HOME", ".config").join("opencode/opencode.jsonc");
+                commented.with_extension(if commented.exists() { "jsonc" } else { "json" })
+            }
         })
     }
 
@@ -50,6 +57,7 @@ impl Program {
         // VS Code also reads these files, whose format it shares with other programs.
         let is_portable = file.ends_with(".mcp.json") || file.ends_with("mcp-config.json");
         match self {
+            Self::Opencode => in_json::edit(text, in_json::OPENCODE, entry),
             Self::Codex => in_toml::edit(text, entry),
             Self::Vscode
                 if file.ends_with("settings.json")

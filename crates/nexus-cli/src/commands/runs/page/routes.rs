@@ -48,18 +48,17 @@ pub(super) fn call(reviewer: &mut Reviewer, head: &Parts, body: &[u8]) -> Result
         ),
         ("POST", "/run/keep") => {
             let request: KeepRequest = parse(body)?;
-            request
-                .version
-                .map_or(Ok(()), |seen| reviewer.check_version(&seen))?;
-            let outcome = reviewer.keep(&request.paths, request.on_conflict, request.dry_run)?;
+            let outcome = reviewer.keep(
+                &request.paths,
+                request.on_conflict,
+                request.dry_run,
+                request.version,
+            )?;
             Ok(json!(outcome))
         }
         ("POST", "/run/drop") => {
             let request: DropRequest = parse(body)?;
-            request
-                .version
-                .map_or(Ok(()), |seen| reviewer.check_version(&seen))?;
-            let dropped = reviewer.drop_paths(&request.paths)?;
+            let dropped = reviewer.drop_paths(&request.paths, request.version)?;
             Ok(json!(dropped))
         }
         (method, path) => Err(

@@ -1,0 +1,66 @@
+//! Lets a shell suspend a run without suspending the process that serves it.
+//!
+//! The shell's child is only a stand-in, which starts this program again and waits. Ctrl-Z stops the stand-in and
+//! the command, so the user gets a prompt, and can review, keep or join the run from there.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Command, ExitCode};
+
+use rustix::process::{self, Pid, Signal};
+use signal_hook::consts::{SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+
+use super::process::not_ignored;
+
+/// Set for the process that a stand-in has started.
+pub(super) const VARIABLE: &str = "NEXUS_RUN_JOB";
+
+/// Makes this process a stand-in if it has a terminal, and returns the exit code. Otherwise returns `None`. A
+/// program that is going to start a [`Session`](crate::Session) calls this before it does anything else.
+#[must_use]
+pub fn become_job() -> Option<ExitCode> {
+    if std::env::var_os(VARIABLE).is_some() {
+        // This cannot fail for a valid signal.
+        let _ = process::set_parent_process_death_signal(Some(Signal::KILL));
+        return None;
+    }
+    File::open("/dev/tty").ok()?;
+    Some(stand_in().unwrap_or_else(|error| {
+        let _ = io::Write::write_fmt(
+            &mut io::stderr(),
+            format_args!("error: could not start the run: {error}\n"),
+        );
+        ExitCode::FAILURE
+    }))
+}
+
+fn stand_in() -> io::Result<ExitCode> {
+    let forwarded = not_ignored(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGCONT])?;
+    let mut signals = SignalsInfo::<WithRawSiginfo>::new(forwarded.into_iter().chain([SIGCHLD]))?;
+    let (mut words, mut command) = (std::env::args_os(), Command::new(std::env::current_exe()?));
+    let mut child = command
+        .arg0(words.next().unwrap_or_default())
+        .args(words)
+        .env(VARIABLE, "1")
+        .spawn()?;
+    loop {
+        if let Some(status) = child.try_wait()? {
+            status
+                .signal()
+                .map(signal_hook::low_level::emulate_default_handler);
+            return Ok(ExitCode::from(status.code().unwrap_or(1) as u8));
+        }
+        // The keys of the terminal signal the whole process group, which includes the child.
+        let is_own = |it: &libc::siginfo_t| it.si_code == libc::SI_USER || it.si_signo == SIGHUP;
+        for signal in signals
+            .wait()
+            .filter(is_own)
+            .filter_map(|it| Signal::from_named_raw(it.si_signo))
+        {
+            process::kill_process(Pid::from_child(&child), signal)?;
+        }
+    }
+}
