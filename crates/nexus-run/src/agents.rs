@@ -18,6 +18,7 @@ use crate::{git, sqlite};
 
 pub(crate) const REMOVES: &str = "removes earlier conversations";
 pub(crate) const REWRITES: &str = "rewrites an earlier conversation";
+pub(crate) const FAILED_RENEWAL: &str = "a login without its refresh token";
 const FOREIGN: &str = "conversations that were not written by their agent";
 /// The first format of the journal that says which changes an agent made.
 const ATTRIBUTING_FORMAT: u32 = 3;
@@ -46,16 +47,29 @@ impl Run {
     #[must_use]
     pub fn holds_anything(&self) -> bool {
         let state = &self.state;
-        let is_unsaved = |path| {
-            self.settings()
-                .is_ok_and(|it| self.fate(it, path) == Fate::Saved)
-        };
         !state.keeps.is_empty()
             || state.points.iter().any(|it| it.label == BEFORE_DROPPING)
-            || state.stage.entries().any(|(path, _)| is_unsaved(path))
+            || self.has_unsaved_state()
+    }
+
+    pub(crate) fn has_unsaved_state(&self) -> bool {
+        let mut paths = self.state.stage.entries().map(|(path, _)| path);
+        self.settings()
+            .is_ok_and(|settings| paths.any(|it| self.fate(settings, it) == Fate::Saved))
+    }
+
+    /// Returns whether a path is only a mount point of an agent's own sandbox.
+    pub(crate) fn is_placeholder(&self, path: &Path) -> bool {
+        let entry = self.state.stage.get(path).filter(|it| it.placeholder);
+        entry
+            .and_then(|it| it.now.as_ref())
+            .is_some_and(|it| matches!(self.contents.size_of(it), Ok(0)))
     }
 
     pub(crate) fn fate(&self, settings: &Settings, path: &Path) -> Fate<'_> {
+        if self.is_placeholder(path) {
+            return Fate::Temporary;
+        }
         // A log that is no longer staged has left together with its database.
         let gone = sqlite::database_of(path).filter(|_| self.state.stage.get(path).is_none());
         let unit = gone.unwrap_or_else(|| self.state.stage.unit_of(path));
@@ -174,7 +188,7 @@ impl Run {
         match () {
             () if is_login && from.is_none() => None,
             () if guarded(&old) != guarded(&new) => Some("the login of another account"),
-            () if is_login && can_renew(&old) && !can_renew(&new) => Some("signs the agent out"),
+            () if is_login && can_renew(&old) && !can_renew(&new) => Some(FAILED_RENEWAL),
             () => None,
         }
     }
@@ -182,6 +196,11 @@ impl Run {
     /// Returns whether going back must leave out an update, because it would take an agent's state back.
     pub(crate) fn outlasts_points(&self, settings: &Settings, Set(path, then): &Set) -> bool {
         let stage = &self.state.stage;
+        if self.is_placeholder(path)
+            || stage.get(path).is_none() && then.as_ref().is_some_and(|it| it.placeholder)
+        {
+            return then.as_ref().is_none_or(|it| it.placeholder);
+        }
         let is_new_directory = |entry: &Entry| entry.change_at(path).creates_directory();
         if settings.is_directory_of_agent(path)
             && stage

@@ -1,8 +1,8 @@
 //! SQLite databases in a run.
 //!
 //! Before a run first changes a database or its logs, it *pins* the database: it copies all of its files at one
-//! moment, and no longer sees the real ones. A keep *folds* the logs into the database, so that it compares and
-//! replaces one file.
+//! moment, and no longer sees the real ones. The end of a command and a keep *fold* the logs into the database,
+//! so that one file is compared and replaced.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -126,32 +126,36 @@ impl Run {
         })
     }
 
-    /// Unpins the databases that commands have only read, so that the next command sees the real ones.
-    pub(crate) fn follow_databases(&mut self) -> io::Result<()> {
-        let (stage, mut sets) = (&self.state.stage, Vec::new());
+    /// Folds each pinned database, so that a review sees one file. One that commands have only read is unpinned, so
+    /// that the next command sees the real one. No command may be running.
+    pub(crate) fn settle_databases(&mut self) -> io::Result<()> {
+        let (stage, mut sets, first) = (&self.state.stage, Vec::new(), self.contents.next());
         for (database, entry) in stage
             .entries()
-            .filter(|(_, it)| it.database && it.before.is_some())
+            .filter(|(path, it)| it.database && self.is_database(path))
         {
             // A keep reports a database that cannot be folded.
             let Ok(change) = self.folded(database) else {
                 continue;
             };
-            if !self.contents.matters(&change)? && self.is_database(database) {
-                sets.extend(sqlite::files_of(database).map(|path| Set(path, None)));
-            }
-            for (folded, staged) in [(change.from, &entry.before), (change.to, &entry.now)] {
-                if let Some(copy) = folded
-                    .filter(|it| Some(it) != staged.as_ref())
-                    .and_then(|it| it.content())
-                {
-                    self.contents.remove(copy);
-                }
-            }
+            let is_changed = self.contents.matters(&change)?;
+            let folded = is_changed.then(|| Entry {
+                before: change.from,
+                now: change.to,
+                ..entry.clone()
+            });
+            let all = sqlite::files_of(database)
+                .into_iter()
+                .zip([folded, None, None, None]);
+            sets.extend(
+                all.filter(|(path, entry)| stage.get(path) != entry.as_ref())
+                    .map(|(path, entry)| Set(path, entry)),
+            );
         }
-        match sets.is_empty() {
-            true => Ok(()),
-            false => self.append(Record::Pinned { sets }),
+        if sets.is_empty() {
+            return Ok(());
         }
+        self.contents.flush_from(first)?;
+        self.append(Record::Pinned { sets })
     }
 }

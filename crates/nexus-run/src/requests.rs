@@ -135,12 +135,19 @@ impl Request {
             Self::Mark(label) => Reply::Summary(mark(by, label)?),
             &Self::Back(point) => {
                 let run = by.run();
-                let (mut sets, settings) = (run.sets_to_point(point)?, run.settings()?);
+                let ((mut sets, kept), settings) = (run.sets_to_point(point)?, run.settings()?);
                 sets.retain(|set| !run.outlasts_points(settings, set));
                 mark(by, "before going back")?;
                 by.will_set(&sets);
                 by.run().record(Record::WentBack { point, sets })?;
-                Reply::Summary(mark(by, &format!("back to {point}"))?)
+                let mut summary = mark(by, &format!("back to {point}"))?;
+                summary.notices.extend((!kept.is_empty()).then(|| {
+                    format!(
+                        "these stay as they are, because they were kept: {}",
+                        kept.join(", ")
+                    )
+                }));
+                Reply::Summary(summary)
             }
             Self::McpKey(name) => Reply::Key(mcp_key(by, name)?),
             Self::Keep(options) => Reply::Outcome(by.change_real_files(|run| run.keep(options))?),
@@ -188,7 +195,7 @@ fn mcp_key(by: &mut impl RequestHandler, name: &str) -> Result<String> {
         "the key of the MCP server {server} was used; changes on its node are not staged, and `nexus undo` reverts them"
     );
     if !by.run().state.in_last.is_open {
-        text += "; the server needs --allow-host with the node's host and port";
+        text += "; if it did not reach the node, add --allow-host with the node's host and port";
     }
     by.run().record(Record::Notice { text })?;
     std::fs::read_to_string(&file).could_not("read the key", &file)

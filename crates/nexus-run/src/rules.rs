@@ -6,7 +6,7 @@ use std::fmt;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use globset::{Glob, GlobMatcher};
+use globset::{Candidate, Glob, GlobMatcher};
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -88,6 +88,7 @@ pub(crate) struct Rules {
 }
 
 /// The access that applies to a path.
+#[derive(Clone, Copy)]
 pub(crate) struct Verdict<'a> {
     pub(crate) access: Access,
     /// The path at which the deciding rule starts to apply.
@@ -172,6 +173,16 @@ impl Rules {
         path: &'a Path,
         is_real: &impl Fn(&Path) -> bool,
     ) -> Verdict<'a> {
+        self.verdict_below(path, None, is_real)
+    }
+
+    /// The same, but faster if the verdict for the path's parent is known.
+    pub(crate) fn verdict_below<'a>(
+        &self,
+        path: &'a Path,
+        above: Option<Verdict<'a>>,
+        is_real: &impl Fn(&Path) -> bool,
+    ) -> Verdict<'a> {
         if let Some(&access) = self.paths.get(path) {
             return Verdict { access, from: path };
         }
@@ -186,11 +197,12 @@ impl Rules {
                 from: path,
             };
         };
-        let mut verdict = self.verdict(directory, is_real);
+        let mut verdict = above.unwrap_or_else(|| self.verdict(directory, is_real));
+        let name = Candidate::new(name);
         let lowercase_name = lowercase.and_then(Path::file_name);
         for pattern in &self.patterns {
             if !verdict.access.is_within(pattern.access)
-                && (pattern.name.is_match(name)
+                && (pattern.name.is_match_candidate(&name)
                     || lowercase_name.is_some_and(|name| pattern.name.is_match(name)))
                 && self.reaches(pattern, directory)
                 && is_real(directory)

@@ -406,18 +406,22 @@ impl Run {
         }
     }
 
-    /// Returns the updates that restore the stage to a point.
-    pub(crate) fn sets_to_point(&self, point: usize) -> Result<Vec<Set>> {
+    /// Returns the updates that restore the stage to a point, and the paths that stay because they were kept.
+    pub(crate) fn sets_to_point(&self, point: usize) -> Result<(Vec<Set>, Vec<String>)> {
         let last = self.state.points.len();
         if point > last {
             let message = format!("there is no point {point}; this run has points 0 to {last}");
             return Err(Error::not_found(message));
         }
-        if self
-            .state
-            .keeps
-            .last()
-            .is_some_and(|keep| point <= keep.points)
+        let keeps = self.state.keeps.iter().filter(|keep| point <= keep.points);
+        let kept = keeps
+            .clone()
+            .flat_map(|keep| keep.released.iter().flatten());
+        // A running command knows nothing of the user's keeps, and may revert its steps in other files.
+        if keeps
+            .clone()
+            .any(|keep| keep.command.is_none() || keep.is_unfinished())
+            || kept.clone().any(|(_, entry)| entry.pin.is_some())
         {
             let name = &self.name;
             return Err(Error::conflict(format!(
@@ -425,10 +429,14 @@ impl Run {
                  undo {name}"
             )));
         }
-        Ok(self
-            .state
-            .stage
-            .sets_to(&self.stage_when(|then| then.points.len() == point)?))
+        let then = self.stage_when(|then| then.points.len() == point)?;
+        let paths: BTreeSet<_> = kept.clone().map(|(path, _)| path.as_path()).collect();
+        let mut sets = self.state.stage.sets_to(&then);
+        sets.retain(|set| !paths.contains(crate::sqlite::database_of(&set.0).unwrap_or(&set.0)));
+        let staying = kept.filter(|(path, entry)| {
+            then.get(path) != Some(entry) || self.state.stage.get(path).is_some()
+        });
+        Ok((sets, staying.map(|(path, _)| self.shown(path)).collect()))
     }
 
     /// Replays the journal until `was_so` first holds, and returns the stage at that moment.

@@ -30,6 +30,7 @@ use crate::terminal::Terminal;
 use crate::view::View;
 use crate::view::watcher::Watches;
 
+mod executables;
 pub(crate) mod job;
 mod joining;
 mod process;
@@ -82,10 +83,16 @@ impl Rule {
             access: Access::Hidden,
             path,
         }));
-        rules::hide(
-            places,
-            &Vec::from_iter(whole(places, here, &rules)?.into_iter().map(|it| it.path)),
-        )
+        let paths = Vec::from_iter(whole(places, here, &rules)?.into_iter().map(|it| it.path));
+        let (file, rules) = (
+            rules::hide(places, &paths)?,
+            rules::load(places, places.project_of(here), &[])?,
+        );
+        match rules.paths().find(|(path, access)| *access != Access::Hidden && paths.iter().any(|it| it == path)) {
+            None => Ok(file),
+            Some((path, _)) => Err(Error::conflict("the rule was added, but a [[project]] section overrides it here; remove the path from that section")
+                .with("path", path.display()).with("file", file.display())),
+        }
     }
 
     /// Returns all rules that would apply to a new run in this folder with these flags, with paths
@@ -151,11 +158,7 @@ impl Session {
         let project = run.state.project.clone();
         let here = directory_in(&project);
         let rules = self.rules_for(&mut run, &current_directory(&project))?;
-        let passage = self
-            .passage
-            .as_deref()
-            .map(|passage| (project.as_path(), passage));
-        let mut layout = Layout::new(&run.folder, &rules, &here, passage)?;
+        let mut layout = self.layout(&run, &rules, &here)?;
         let (network, cgroups) = self.apply_controls(&mut run, &mut layout)?;
         let hide = |word: &OsString| {
             network
@@ -219,6 +222,18 @@ impl Session {
         })
     }
 
+    fn layout(&self, run: &Run, rules: &Rules, here: &Path) -> Result<Layout> {
+        let passage = self
+            .passage
+            .as_deref()
+            .map(|passage| (run.state.project.as_path(), passage));
+        let mut layout = Layout::new(&run.folder, rules, here, passage)?;
+        if let Some(program) = self.command.first() {
+            layout.bypass(executables::of_agent(run, run.settings()?, rules, program));
+        }
+        Ok(layout)
+    }
+
     /// Sets up the network and the limits, and records the flags for them once they are known to work.
     fn apply_controls(
         &self,
@@ -227,7 +242,6 @@ impl Session {
     ) -> Result<(Option<Network>, Cgroups)> {
         let mut controls = run.state.controls.clone();
         controls.extend(self.controls.clone());
-        run.settings()?;
         let (rules, secrets) = hosts::network(&run.places, &run.state.project, &controls)?;
         let is_filtered = rules.restrict() || !secrets.is_empty() || !controls.published.is_empty();
         let network = is_filtered
@@ -382,7 +396,7 @@ impl Run {
             );
             self.record(Record::Notice { text })?;
         }
-        self.follow_databases()
+        self.settle_databases()
             .could_not("compare a database", &self.folder)?;
         let summary = self.summary_since(since)?.with(self, &self.state.in_last);
         self.mark(command)?;

@@ -32,6 +32,9 @@ pub(crate) struct Entry {
     /// Whether the path is an agent's state that another program has changed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) foreign: bool,
+    /// Whether a sandbox in the run has created the path, to mount something on it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) placeholder: bool,
     /// Why an agent's state could not be saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unsaved: Option<String>,
@@ -159,7 +162,13 @@ impl Stage {
     /// Returns whether a path is a state file of a pinned repository, which never shows the real file.
     pub(crate) fn is_pinned(&self, path: &Path) -> bool {
         let mut repositories = self.pinned.iter();
-        repositories.any(|top| path.strip_prefix(top).is_ok_and(is_state))
+        // Comparing bytes first is much faster than comparing components.
+        let may_contain = |top: &Path| {
+            path.as_os_str()
+                .as_encoded_bytes()
+                .starts_with(top.as_os_str().as_encoded_bytes())
+        };
+        repositories.any(|top| may_contain(top) && path.strip_prefix(top).is_ok_and(is_state))
     }
 
     /// Returns the pinned database that a path belongs to, or else the path itself.
@@ -260,7 +269,7 @@ impl Stage {
 
     /// Returns the change from a path's state under the entry `then` to its current state.
     pub(crate) fn change_from(&self, path: &Path, then: Option<&Entry>) -> Option<Change> {
-        let (from, to) = match (then, self.get(path)) {
+        let (from, to) = match (then.filter(|it| !it.placeholder), self.get(path)) {
             (Some(then), Some(now)) => (&then.now, &now.now),
             (Some(then), None) => (&then.now, &then.before),
             (None, Some(now)) => (&now.before, &now.now),

@@ -158,9 +158,13 @@ impl Run {
     ///
     /// Fails if the contents of a changed file cannot be read.
     pub fn summary(&self) -> Result<Summary> {
-        Ok(self
-            .summarize(self.state.stage.changes())?
-            .with(self, &self.state.in_all))
+        let mut summary = self.summarize(self.state.stage.changes())?;
+        if !self.is_live && self.has_unsaved_state() {
+            summary.notices.push(
+                "the agent's conversations are not saved yet; a keep or drop saves them".to_owned(),
+            );
+        }
+        Ok(summary.with(self, &self.state.in_all))
     }
 
     /// Returns the remarks since the last command that did not join another one started.
@@ -209,7 +213,9 @@ impl Run {
                 .collect(),
             may_be_torn: self.may_be_torn(),
             notices: Vec::from_iter(
-                self.unknown_state(&changes)?
+                self.temporary_worktrees()
+                    .into_iter()
+                    .chain(self.unknown_state(&changes)?)
                     .map(|it| format!("a drop would discard {it}")),
             ),
             ..Summary::default()

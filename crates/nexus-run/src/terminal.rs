@@ -7,12 +7,13 @@ use std::io::{self, IsTerminal, Read, Write, stdin, stdout};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::pty::{self, OpenptFlags};
-use rustix::termios::{self, OptionalActions, QueueSelector, Termios};
+use rustix::termios::{self, LocalModes, OptionalActions, QueueSelector, Termios};
 
 use crate::rules::Access;
 
@@ -31,6 +32,8 @@ pub(crate) struct Terminal {
     patience: Duration,
     /// When the user's terminal was given back to the shell, as long as the shell has it.
     suspended: Mutex<Option<Instant>>,
+    /// Whether the command has read single keys, as a full-screen program does.
+    is_interactive: AtomicBool,
 }
 
 /// The command's side of the pseudo-terminal.
@@ -85,6 +88,7 @@ impl Terminal {
             exclusive_use: Mutex::new(()),
             patience,
             suspended: Mutex::new(None),
+            is_interactive: AtomicBool::new(false),
         };
         terminal.resize();
         Ok(Some((terminal, slave)))
@@ -99,6 +103,11 @@ impl Terminal {
 
     pub(crate) fn is_suspended(&self) -> bool {
         self.suspended.lock().is_some()
+    }
+
+    /// Returns whether the command must stay stopped after `bg`, because it would draw over the shell.
+    pub(crate) fn is_wanted_in_background(&self) -> bool {
+        self.is_suspended() && self.is_interactive.load(Ordering::Relaxed)
     }
 
     /// Gives the user's terminal back to the shell, after the command has stopped.
@@ -163,6 +172,11 @@ impl Terminal {
             .then(|| read_within(Duration::ZERO, &mut typed))
             .flatten();
         drop(exclusive_use);
+        if termios::tcgetattr(&self.master)
+            .is_ok_and(|it| !it.local_modes.contains(LocalModes::ICANON))
+        {
+            self.is_interactive.store(true, Ordering::Relaxed);
+        }
         match length {
             None => true,
             Some(length) => length > 0 && (&self.master).write_all(&typed[..length]).is_ok(),

@@ -6,7 +6,7 @@
 //! the `watcher` invalidates them.
 
 use std::collections::{HashMap, HashSet};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::fs::{File, Metadata};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -169,8 +169,12 @@ impl View {
         self.rules.verdict(path, &real::is_directory)
     }
 
-    fn is_hidden(&self, path: &Path) -> bool {
-        self.verdict(path).access == Access::Hidden && !self.rules.shows_below(path)
+    fn is_hidden(&self, path: &Path, above: Option<Verdict<'_>>) -> bool {
+        self.rules
+            .verdict_below(path, above, &real::is_directory)
+            .access
+            == Access::Hidden
+            && !self.rules.shows_below(path)
     }
 
     fn permit(&mut self, path: &Path, need: RequiredAccess) -> Done<()> {
@@ -273,7 +277,7 @@ impl View {
     fn look_up(&mut self, directory: Ino, name: &OsStr) -> Done<Cached<Option<FileAttr>>> {
         let path = self.child(directory, name)?;
         let lasts = self.watch(directory)?;
-        let shown = if self.is_hidden(&path) {
+        let shown = if self.is_hidden(&path, None) {
             None
         } else {
             match self.at(&path)? {
@@ -284,20 +288,30 @@ impl View {
         let Some(shown) = shown else {
             return Ok((None, lasts));
         };
-        let lasts = if self.has_tokens(&path) {
+        self.hold(&path, &shown, lasts)
+    }
+
+    /// Gives the kernel a reference to an entry.
+    fn hold(
+        &mut self,
+        path: &Path,
+        shown: &VisibleEntry,
+        lasts: Duration,
+    ) -> Done<Cached<Option<FileAttr>>> {
+        let mut attributes = self.attributes(path, shown)?;
+        let lasts = if self.is_uncached(path, attributes.kind) {
             UNCACHED
         } else {
             lasts
         };
-        let mut attributes = self.attributes(&path, &shown)?;
-        let names = match &shown {
+        let names = match shown {
             VisibleEntry::Staged(FileState {
                 body: Body::Staged(content),
                 ..
             }) => self.run.state.stage.names(*content),
             _ => &[],
         };
-        attributes.ino = self.nodes.hold(&path, names, &attributes, lasts);
+        attributes.ino = self.nodes.hold(path, names, &attributes, lasts);
         Ok((Some(attributes), lasts))
     }
 
@@ -384,24 +398,6 @@ impl View {
         let file = Arc::new(file);
         self.open.insert(ino, Arc::clone(&file));
         file
-    }
-
-    /// Returns the visible names in a directory, unsorted.
-    fn names(&self, directory: &Path) -> io::Result<Vec<OsString>> {
-        let staged: HashSet<_> = self.run.state.stage.children(directory).collect();
-        let mut names = if self.shows_real(directory) {
-            real::names(directory)?
-        } else {
-            Vec::new()
-        };
-        names.retain(|name| {
-            !staged.contains(name.as_os_str()) && !self.is_pinned(&directory.join(name))
-        });
-        for name in staged {
-            names.extend(self.at(&directory.join(name))?.map(|_| name.to_owned()));
-        }
-        names.retain(|name| !self.is_hidden(&directory.join(name)));
-        Ok(names)
     }
 
     /// Returns the files that must be flushed to make an inode durable in the run.

@@ -63,9 +63,15 @@ impl Run {
         let is_elsewhere = !path.starts_with(&self.state.project);
         // A link can stand in for a whole directory of settings.
         let is_link = mode == Some(0o120_000)
-            && (is_elsewhere || path.file_name()?.as_encoded_bytes().starts_with(b"."));
+            && (settings.has_roles_below(path)
+                || path.file_name()?.as_encoded_bytes().starts_with(b"."));
         let is_program = is_link || mode == Some(0o100_755) && is_elsewhere;
+        // Python runs these files at every start.
+        let of_python = Some(path).filter(|it| {
+            it.extension().is_some_and(|it| it == "pth") && parent(it).ends_with("site-packages")
+        });
         let top = of_git
+            .or(of_python)
             .or_else(|| settings.code(path))
             .or(is_program.then(|| parent(path)))?;
         // Programs do not read the settings that come with packages.
@@ -74,14 +80,20 @@ impl Run {
             .any(|name| name == "node_modules" || name == "site-packages")
             && top.extension().is_none_or(|it| it != "pth" && it != "py")
             || settings.is_side_effect(top) && !settings.is_directory_of_agent(top);
-        let is_sample = of_git.is_some() && path.extension().is_some_and(|it| it == "sample");
+        let is_empty = change.from.is_none()
+            && change
+                .to
+                .as_ref()
+                .is_some_and(|it| it.is_file() && matches!(self.contents.size_of(it), Ok(0)));
+        let is_inert = is_empty && mode == Some(0o100_644) && !top.ends_with("hooks")
+            || of_git.is_some() && path.extension().is_some_and(|it| it == "sample");
         let goes_with_parent = mode.is_none()
             && self
                 .state
                 .stage
                 .get(parent(top))
                 .is_some_and(|it| it.now.is_none());
-        (!is_of_package && !is_sample && !goes_with_parent).then_some((top, RUNS_CODE))
+        (!is_of_package && !is_inert && !goes_with_parent).then_some((top, RUNS_CODE))
     }
 
     pub(crate) fn warnings_of<'a>(&'a self, changes: &'a [Change]) -> Result<Vec<Warning<'a>>> {
@@ -122,7 +134,7 @@ impl Run {
     pub(crate) fn unknown_state(&self, changes: &[Change]) -> Result<Option<String>> {
         let (settings, worktrees, home) =
             (self.settings()?, self.other_worktrees(), &self.places.home);
-        let mut folders = BTreeSet::<PathBuf>::new();
+        let mut files = BTreeSet::<PathBuf>::new();
         for change in changes
             .iter()
             .filter(|it| !settings.is_in_project(&it.path) && it.is_of_file() && it.to.is_some())
@@ -149,12 +161,12 @@ impl Run {
                 && self.warning(settings, change).is_none()
                 && !worktrees.iter().any(|top| path.starts_with(top))
             {
-                folders.insert(path.iter().take(home.iter().count() + 3).collect());
+                files.insert(path.clone());
             }
         }
-        let named = Vec::from_iter(folders.iter().take(3).map(|it| self.shown(it))).join(", ");
-        let more = if folders.len() > 3 { " and others" } else { "" };
-        Ok((!folders.is_empty()).then(|| {
+        let named = Vec::from_iter(files.iter().take(3).map(|it| self.shown(it))).join(", ");
+        let more = if files.len() > 3 { " and others" } else { "" };
+        Ok((!files.is_empty()).then(|| {
             format!(
                 "{named}{more}, which may hold a login or conversations that Nexus does not know; \
              [agent.NAME] in your run.toml can describe them"
@@ -178,7 +190,7 @@ impl Run {
                 .changes()
                 .filter(|it| is_elsewhere(&it.path)),
         )?;
-        let mut lines = Vec::new();
+        let mut lines = self.temporary_worktrees();
         for top in &worktrees {
             let work = changes
                 .iter()
@@ -190,7 +202,7 @@ impl Run {
             let more = names.next().map_or("", |_| " and more");
             lines.extend((!first.is_empty()).then(|| {
                 format!(
-                    "the work in the git worktree {}: {first}{more}",
+                    "the work in the git worktree {}: {first}{more}, unless `keep --branch` has saved it",
                     self.shown(top)
                 )
             }));

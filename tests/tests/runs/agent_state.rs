@@ -7,12 +7,13 @@ const HELPER: &str = r#"mkdir -p ~/bin ~/.helper/chats $DESK/config/nexus; cp /b
         'print(*(row[0] for row in db.execute("select id from chat order by id")))' > ~/bin/helper.py
     echo '{"account": "ada", "refresh": "one"}' > ~/.helper/auth.json; echo old | tee ~/.helper/chats/1.jsonl ~/.helper/history.jsonl
     echo '[agent.helper]
-        programs = ["helper", "helper.py"]
+        programs = ["helper", "helper.py", "mkdir", "rmdir"]
         folders = ["~/.helper", "$UNSET_HOME"]
         logins = ["auth.json"]
         guarded-keys = ["account"]
-        conversations = ["**/*.jsonl", "chats.db"]
+        conversations = ["**/*.jsonl", "chats.db", "*/.root"]
         conversation-tables = ["chat"]
+        locks = ["renewing"]
         temporary = ["lock"]' > $DESK/config/nexus/run.toml"#;
 
 #[test]
@@ -24,7 +25,7 @@ fn only_a_renewal_by_the_agent_replaces_its_login() {
         held "not written by its agent" sh -c 'cp /bin/sh /tmp/helper; /tmp/helper -c "$0" ada two' "$write"
         held "not written by its agent" sh -c 'sh -c "$0" ada two; ~/bin/helper -c "$0" ada three' "$write"
         held "another account" ~/bin/helper -c "$write" eve two
-        held "signs the agent out" ~/bin/helper -c "$write" ada ''
+        has "$(nexus run -- ~/bin/helper -c "$write; cat $login" ada '')" one
         held "incomplete login" ~/bin/helper -c ": > $login; kill -9 \$\$"
         export write; enter --name r; inside '~/bin/helper -c "$write" ada two'; has "$(cat $login)" two
         inside 'nexus run back r 0; sh -c "$write" eve three'; leave; has "$(cat $login)" two
@@ -58,5 +59,23 @@ fn an_agents_database_is_merged_by_rows() {
         nexus run drop r --everything; same "$($sql '')" "a mine"
         beside s "update chat set title = 1" "update chat set title = 2"; has "$(nexus run drop s 2>&1)" "also continued outside"
         beside t "delete from chat" ""; has "$(nexus run show t)" "removes earlier"; same "$($sql '')" "a mine""#,
+    );
+}
+
+#[test]
+fn parallel_runs_share_the_lock_of_a_renewal_but_not_a_folder_of_conversations() {
+    Desk::with(HELPER).sh(
+        r#"enter --name r; inside 'cd ~/.helper; mkdir renewing app; echo one | tee app/.root app/1.jsonl'
+        refused "File exists" nexus run -- mkdir ~/.helper/renewing; inside 'rmdir renewing'; test ! -e ~/.helper/renewing
+        mkdir ~/.helper/app; echo two > ~/.helper/app/.root; leave
+        has "$(nexus run drop r 2>&1)" "another project"; test ! -e ~/.helper/app/1.jsonl"#,
+    );
+}
+
+#[test]
+fn the_mount_points_of_a_sandbox_and_the_locks_of_git_are_never_kept() {
+    Desk::with("git init -q; cp /bin/sh ~/bwrap").sh(
+        r#"nexus run exec r -- sh -c '~/bwrap -c ": > .mcp.json; echo x > used"; : > .git/config.lock'
+        nexus run keep r; git config a.b c; same "$(git status -s)" "?? used""#,
     );
 }

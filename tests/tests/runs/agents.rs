@@ -113,8 +113,8 @@ fn an_agent_reverts_a_step_as_the_hook_advises_and_remembers_its_task() {
     ] {
         agent.drive(user,
             r#"cp /mnt/hooks/claude-code.json ~/.claude/settings.json; cp /mnt/hooks/codex.json ~/.codex/hooks.json
-            play zebra 'rm b' '/mnt/bin/nexus run back r 0' 'echo good > c'; play okapi
-            nexus run --name r -- $start zebra; has "$(seen zebra)" 'D b\nIf any'; has "$(seen zebra)" 'with: /mnt/bin/nexus run back r 0'
+            play zebra 'rm b' '/mnt/bin/nexus run back r 1' 'echo good > c'; play okapi
+            nexus run --name r -- $start zebra; has "$(seen zebra)" 'D b\nIf any'; has "$(seen zebra)" 'with: /mnt/bin/nexus run back r 1'
             nexus run exec r -- $resume okapi; has "$(seen okapi)" zebra
             nexus run keep r; same "$(git status -s)" '?? c'"#);
     }
@@ -125,7 +125,8 @@ fn work_in_an_agents_worktree_is_reviewed() {
     for agent in [CLAUDE, CODEX] {
         agent.drive(
             ORDINARY_USER,
-            r#"play zebra 'echo feature >> a'; nexus run --name r -- $start zebra --worktree
+            r#"cp /mnt/hooks/claude-code.json ~/.claude/settings.json; cp /mnt/hooks/codex.json ~/.codex/hooks.json
+            play zebra 'rm b' '/mnt/bin/nexus run back r 1' 'echo feature >> a'; nexus run --name r -- $start zebra --worktree
             same "$(nexus run diff r | grep '^[+-][a-z]')" +feature
             nexus run keep r --branch; same "$(git show nexus/r:a | xargs)" "a feature"
             has "$(nexus run drop r 2>&1)" "the work in the git worktree""#,

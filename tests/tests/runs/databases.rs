@@ -52,3 +52,22 @@ fn a_database_that_is_open_in_the_run_can_be_kept_again_and_again() {
         nexus run undo r; nexus run undo r; same "$(~/sql '') $(nexus run exec r -- ~/sql '')" "ok first ok first one two""#,
     );
 }
+
+#[test]
+fn a_branch_gets_a_database_with_its_log_applied() {
+    Desk::with(SQL).sh(
+        r#"export MODE=wal; ~/sql first; git init -q; git config user.name a; git config user.email a@b
+        echo 'db-*' > .gitignore; git add .; git commit -qm one
+        enter --name r; inside "~/sql run 'os._exit(0)'"; nexus run keep r --branch; leave
+        has "$(nexus run diff r --stat)" "db | binary"; git merge -q nexus/r; same "$(~/sql '')" "ok first run""#,
+    );
+}
+
+#[test]
+fn a_database_that_is_reverted_while_it_is_open_refuses_writes() {
+    Desk::with(SQL).sh(
+        r#"export MODE=wal; ~/sql first
+        refused "had db open when it was reverted" nexus run --name r -- ~/sql run 'os.system("nexus run back r 0"); add()'
+        same "$(nexus run exec r -- ~/sql '')" "ok first""#,
+    );
+}

@@ -67,3 +67,11 @@ fn a_command_does_not_overwrite_what_a_keep_merged_without_reading_it() {
         inside 'echo blind | tee a b'; leave; nexus run keep r b; refused "without reading" nexus run keep r a"#,
     );
 }
+
+#[test]
+fn a_step_can_be_reverted_after_another_file_was_kept() {
+    Desk::with("touch b").sh(
+        r#"enter --name r; inside 'touch a; rm b'; nexus run keep r a
+        has "$(inside 'nexus run back r 0')" "were kept: a"; same "$(inside 'echo *')" "a b"; leave"#,
+    );
+}

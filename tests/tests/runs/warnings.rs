@@ -4,8 +4,8 @@ use super::Desk;
 
 #[test]
 fn every_file_that_runs_code_is_named() {
-    Desk::with("git init -q; echo '.*' > .git/info/exclude; mkdir ~/dotfiles; ln -s dotfiles/rc ~/.bashrc; touch ~/.bashrc").sh(
-        r#"files='~/.claude/settings.json ~/.codex/hooks.json ~/dotfiles/rc ~/.config/autostart/a.desktop .claude/settings.local.json .mcp.json'
+    Desk::with("git init -q; git config core.hooksPath .checks; echo '.*' > .git/info/exclude; mkdir ~/dotfiles; ln -s dotfiles/rc ~/.bashrc; touch ~/.bashrc").sh(
+        r#"files='~/.claude/settings.json ~/.codex/hooks.json ~/dotfiles/rc ~/.config/autostart/a.desktop .claude/settings.local.json .mcp.json .checks/pre-push .venv/site-packages/a.pth'
         nexus run exec r -- sh -c "for f in $files; do mkdir -p \$(dirname \$f); for n in '' 1 2 3 4; do echo x > \$f\$n; done; done"
         for action in show diff 'keep --dry-run' keep; do
             said=$(nexus run $action r | grep 'can run code'); for file in $files; do has "$said" " $file"; done

@@ -60,7 +60,7 @@ END
     Desk::with(sql).sh(
         r#"nexus run exec r -- python3 ~/sql "insert into t values (2)" killed
         python3 ~/sql "insert into t values ('mine')"
-        refused "db-wal: it belongs to a database" nexus run keep r --force
+        refused "db: it belongs to a database" nexus run keep r
         nexus run keep r --skip-conflicts; same "$(ls) $(python3 ~/sql '')" "db 1 mine"
         nexus run exec s -- python3 ~/sql "insert into t values (3)"
         python3 ~/sql "insert into t values ('open')" killed

@@ -14,3 +14,13 @@ fn a_new_worktree_is_compared_with_the_commit_that_it_started_from() {
         ));
     }
 }
+
+#[test]
+fn no_checkout_loses_its_work_silently() {
+    Desk::with("git init -qb main; git -c user.name=a -c user.email=a@b commit -qm one --allow-empty").sh(
+        r#"nexus run exec r -- sh -ec 'touch main; for top in ~/w /tmp/t; do git worktree add -q --detach $top; touch $top/other; done'
+        for twice in 1 2; do nexus run keep r --branch; done
+        same "$(for branch in $(git branch --list 'nexus/*'); do git ls-tree --name-only $branch; done | xargs)" "main other"
+        has "$(nexus run drop r 2>&1)" "uncommitted in the git worktree /tmp/t""#,
+    );
+}

@@ -8,8 +8,10 @@ fn an_upload_leaves_out_data_folders_and_what_the_user_excludes() {
     let node = home.start();
     let cli = node.cli();
     let (nexus, url, key) = (binary("nexus"), node.url(), node.key());
-    let said = sh(cli.folder(), &format!(
-        r#"exec 2>&1; export HOME=$PWD; nexus() {{ '{}' --url {url} --key {key} "$@"; }}
+    let said = sh(
+        cli.folder(),
+        &format!(
+            r#"exec 2>&1; export HOME=$PWD; nexus() {{ '{}' --url {url} --key {key} "$@"; }}
         copied() {{ nexus cp -r nx:$1 ..$1 > /dev/null; (cd ..$1; find . -name .git -prune -o -type f -printf '%P\n' | sort | xargs); }}
         mkdir -p p/src/logs p/logs p/store; cd p; git init -q; cp '{}/FORMAT' store
         printf '\357\273\277.env\r\nlogs/\r\n*.o\r\n' > .gitignore; echo '!kept.o' > src/.gitignore
@@ -20,9 +22,15 @@ fn an_upload_leaves_out_data_folders_and_what_the_user_excludes() {
         nexus mkdir /star; nexus cp -r * nx:/star/ --exclude '*.o' --exclude logs; test "$(copied /star)" = "src/.gitignore src/a"
         nexus cp -r store nx:/asked; test "$(copied /asked)" = FORMAT
         ! nexus cp -r nx:/all ../back --gitignore"#,
-        nexus.display(), home.data().display()
-    ));
-    for expected in ["git ignores: .env, a.o, logs/a, src/a.o, src/logs;", "store: it is a node's data folder", "apply only when"] {
+            nexus.display(),
+            home.data().display()
+        ),
+    );
+    for expected in [
+        "git ignores: .env, a.o, logs/a, src/a.o, src/logs;",
+        "store: it is a node's data folder",
+        "apply only when",
+    ] {
         assert!(said.contains(expected), "{said}");
     }
 }

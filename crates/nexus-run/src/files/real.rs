@@ -3,8 +3,9 @@
 //! apply to the link's target.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{File, Metadata};
+use std::fs::{DirEntry, File, Metadata};
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -109,4 +110,14 @@ pub(crate) fn names(directory: &Path) -> io::Result<Vec<OsString>> {
         }
     }
     Ok(names)
+}
+
+/// The same as [`names`], as entries that keep the directory open.
+pub(crate) fn entries(directory: &Path) -> io::Result<Vec<DirEntry>> {
+    match present(open_with(directory, OFlags::PATH | OFlags::DIRECTORY))? {
+        Some(opened) => {
+            std::fs::read_dir(format!("/proc/self/fd/{}", opened.as_raw_fd()))?.collect()
+        }
+        None => Ok(Vec::new()),
+    }
 }

@@ -35,11 +35,6 @@ const SUBMODULE: u32 = 0o160_000;
 /// The mode and object of a file in the pinned commit. The mode is 0 if the commit has no such file.
 type Blob = (u32, String);
 
-fn unchanged(path: PathBuf, state: Option<FileState>) -> Set {
-    let entry = Entry::new(state.clone(), state);
-    Set(path, Some(entry))
-}
-
 impl Run {
     /// Pins a repository and its submodules, unless they are pinned already.
     pub(crate) fn pin(&mut self, repository: &Repository) -> io::Result<()> {
@@ -221,7 +216,18 @@ impl Run {
         }
         Ok(states
             .into_iter()
-            .map(|(path, state)| unchanged(path, state))
+            .map(|(path, state)| {
+                let database = state
+                    .as_ref()
+                    .is_some_and(|it| self.contents.is_database(&path, it));
+                Set(
+                    path,
+                    Some(Entry {
+                        database,
+                        ..Entry::new(state.clone(), state)
+                    }),
+                )
+            })
             .collect())
     }
 

@@ -16,6 +16,7 @@ use crate::failure::Context;
 use crate::file_state::{Body, FileState};
 use crate::paths::{parent, resolved};
 use crate::run::{Run, Selection};
+use crate::sandbox::layout::PRIVATE;
 use crate::stage::Change;
 
 const SYMLINK: u32 = 0o120_000;
@@ -50,6 +51,35 @@ impl Git {
 impl Run {
     /// Returns the worktrees that the run has added to pinned repositories, each with its repository.
     pub(crate) fn new_worktrees(&self) -> Vec<(&Path, Checkout)> {
+        let mut added = self.added_worktrees();
+        added.retain(|(_, it)| {
+            self.state
+                .stage
+                .get(&it.work_tree.join(".git"))
+                .is_some_and(|link| link.before.is_none())
+        });
+        added
+    }
+
+    /// Describes each worktree that the run has added in its private folders.
+    pub(crate) fn temporary_worktrees(&self) -> Vec<String> {
+        let tops = self
+            .added_worktrees()
+            .into_iter()
+            .map(|(_, it)| it.work_tree);
+        let is_private = |top: &PathBuf| {
+            PRIVATE.iter().any(|(place, own)| {
+                top.strip_prefix(place)
+                    .is_ok_and(|rest| self.folder.join(own).join(rest).join(".git").exists())
+            })
+        };
+        tops.filter(is_private).map(|top| format!(
+            "what is uncommitted in the git worktree {}, whose folder is never kept; commit it in `nexus run shell {}`",
+            self.shown(&top), self.name
+        )).collect()
+    }
+
+    fn added_worktrees(&self) -> Vec<(&Path, Checkout)> {
         let stage = &self.state.stage;
         let new = |path: &Path| {
             stage
@@ -65,7 +95,7 @@ impl Run {
                 let pointer = repository.join(&git_dir).join("gitdir");
                 let link = self.contents.text_of(&pointer, new(&pointer)?).ok()??;
                 let link = resolved(&parent(&pointer).join(link.trim_end()));
-                let work_tree = new(&link).map(|_| parent(&link).to_owned())?;
+                let work_tree = parent(&link).to_owned();
                 let is_apart = !self.state.project.starts_with(&work_tree);
                 is_apart.then(|| {
                     (

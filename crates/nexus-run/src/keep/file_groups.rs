@@ -34,10 +34,8 @@ pub(super) fn whole_state(
         ));
     }
     match sqlite::has_log(path) {
-        true if is_database => match unwritten(contents, change)? {
-            folded if is_dry_run => Ok(folded),
-            _ => sqlite::recover(path, true).and_then(|()| real::thing(path)),
-        },
+        true if is_database && is_dry_run => contents.fold(path, |file| real::thing(file).ok()?),
+        true if is_database => sqlite::recover(path, true).and_then(|()| real::thing(path)),
         true if change
             .to
             .as_ref()
@@ -48,23 +46,6 @@ pub(super) fn whole_state(
             ))
         }
         _ => Ok(found),
-    }
-}
-
-/// Returns a real database as one file, unless it differs from both states of a change. The user cannot have
-/// seen what a log holds, so a database with one is never overwritten.
-pub(super) fn unwritten(
-    contents: &Contents,
-    Change { path, from, to }: &Change,
-) -> io::Result<Option<FileState>> {
-    let found = contents.fold(path, |file| real::thing(file).ok()?)?;
-    match contents.are_same(path, found.as_ref(), from.as_ref())?
-        || contents.are_same(path, found.as_ref(), to.as_ref())?
-    {
-        true => Ok(found),
-        false => Err(io::Error::other(
-            "it was also written outside the run; --force works once SQLite has opened and closed both copies",
-        )),
     }
 }
 

@@ -19,6 +19,7 @@ use crate::rules::settings::Settings;
 use crate::stage::Change;
 
 const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
+const WRITTEN: &str = "it belongs to a database that was also written outside the run";
 const SAME_LINES: &str = "the same or neighbouring lines were also changed outside the run";
 pub(super) const STALE: &str =
     "it was changed outside the run, and the run replaced it without reading that change";
@@ -324,7 +325,11 @@ fn merge(
     }
     let text = |thing| contents.text_of(path, thing);
     let (Some(base), Some(ours), Some(theirs)) = (text(from)?, text(found)?, text(to)?) else {
-        return Ok(Decision::Conflict(CHANGED));
+        return Ok(Decision::Conflict(if contents.is_database(path, to) {
+            WRITTEN
+        } else {
+            CHANGED
+        }));
     };
     // In a history and in git's configuration, the order of what both sides appended does not matter.
     let is_history = policy.is_noise(path) && Settings::is_history(path);

@@ -23,6 +23,7 @@ use crate::run::Run;
 use crate::sqlite::rows::Merge;
 use crate::stage::{Change, Entry, Set};
 
+const TAKEN: &str = "the agent has given its folder to another project outside the run";
 const CONTINUED: &str = "a conversation was also continued outside the run";
 
 /// The changes of one saving, by what came of them.
@@ -57,12 +58,19 @@ impl Run {
         }
         let (_turn, settings) = (self.wait_for_other_runs()?, Arc::clone(self.settings()?));
         let (stage, mut saving) = (&self.state.stage, Saving::default());
+        let taken: Vec<_> = units
+            .iter()
+            .filter_map(|it| self.taken_directory(&settings, it))
+            .collect();
         for unit in units {
-            if let Err(error) = self.prepare(&settings, unit, &mut saving) {
+            if taken.iter().any(|top| unit.starts_with(top)) {
+                saving.refused.insert(unit.clone(), TAKEN.to_owned());
+            } else if let Err(error) = self.prepare(&settings, unit, &mut saving) {
                 saving.refused.insert(unit.clone(), error.to_string());
             }
         }
-        let above: BTreeSet<&Path> = units.iter().flat_map(|it| it.ancestors()).collect();
+        let written = units.iter().filter(|it| !saving.refused.contains_key(*it));
+        let above: BTreeSet<&Path> = written.flat_map(|it| it.ancestors()).collect();
         let above = above
             .into_iter()
             .filter_map(|path| Some(stage.get(path)?.change_at(path)));
@@ -93,6 +101,8 @@ impl Run {
                 agents.insert(agent.name.clone());
             }
         }
+        // Conversations can be resumed only if all of their files were saved.
+        agents.retain(|_| sets.is_empty());
         sets.extend(released.iter().map(|path| Set(path.clone(), None)));
         self.record(Record::Saved {
             steps: saving.done,
@@ -147,6 +157,28 @@ impl Run {
                 reason,
             })
             .collect())
+    }
+
+    /// Returns the directory of a hidden file that both sides have created with different contents. Such a file says
+    /// whose conversations the directory has.
+    fn taken_directory<'a>(&self, settings: &Settings, path: &'a Path) -> Option<&'a Path> {
+        settings
+            .state(path)
+            .filter(|(part, _)| *part == Part::Conversation)?;
+        path.file_name()
+            .filter(|name| name.as_encoded_bytes().starts_with(b"."))?;
+        let own = self
+            .state
+            .stage
+            .get(path)
+            .filter(|it| it.before.is_none())?
+            .now
+            .as_ref()?;
+        let is_same = self
+            .contents
+            .have_same_body(path, own, &real::thing(path).ok()??)
+            .ok()?;
+        path.parent().filter(|_| !is_same)
     }
 
     fn wait_for_other_runs(&self) -> Result<File> {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::{Error, Kind, Result};
 
 use super::Outcome;
-use super::file_groups::{group_of, unfit, unwritten};
+use super::file_groups::{group_of, unfit};
 use super::plan::{PendingChange, STALE};
 use crate::agents::Fate;
 use crate::failure::Context;
@@ -91,7 +91,10 @@ impl Run {
         let mut wishes = Wishes::default();
         for &(repository, pin) in pins {
             let mut files = self.state.stage.below(repository);
-            if self.is_live && files.any(|(path, entry)| git::is_lock(path) && entry.now.is_some())
+            if self.is_live
+                && files.any(|(path, entry)| {
+                    git::is_lock(path) && entry.now.is_some() && !entry.placeholder
+                })
             {
                 wishes.conflicts.push((
                     repository.to_owned(),
@@ -213,8 +216,11 @@ impl Run {
             {
                 let (shown, name) = (self.shown(&path), &self.name);
                 wishes.notes.push(format!(
-                    "{shown} stays in the run ({why}); to use it: nexus run keep {name} {shown}"
+                    "{shown} stays in the run ({why}); if you want that outside too: nexus run keep {name} {shown}"
                 ));
+            } else if git::is_lock(&path) && change.from.is_none() {
+                // Its holder was killed, and it would lock the real repository for good.
+                wishes.leaving.extend((!self.is_live).then_some(path));
             } else if !is_in_use && !databases.contains(sqlite::database_of(&path).unwrap_or(&path))
             {
                 self.add_change(change, wishes)?;
@@ -228,20 +234,10 @@ impl Run {
 
     fn add_database(&self, database: &Path, wishes: &mut Wishes) -> Result<()> {
         let (stage, files) = (&self.state.stage, sqlite::files_of(database));
-        let mut logs = sqlite::logs_of(database).into_iter();
-        let log = logs.find(|log| stage.get(log).is_some_and(|it| it.now.is_some()));
-        let checked = self.folded(database).and_then(|change| {
-            if log.is_some() && self.contents.matters(&change)? {
-                unwritten(&self.contents, &change)?;
-            }
-            Ok(change)
-        });
-        match checked {
+        match self.folded(database) {
             Ok(change) => self.add_change(change, wishes)?,
             Err(error) => {
-                wishes
-                    .conflicts
-                    .push((log.unwrap_or_else(|| database.to_owned()), unfit(&error)));
+                wishes.conflicts.push((database.to_owned(), unfit(&error)));
                 return Ok(());
             }
         }

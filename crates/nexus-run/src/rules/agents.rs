@@ -14,6 +14,8 @@ pub(crate) struct Agent {
     pub(super) programs: Vec<String>,
     pub(super) folders: Vec<String>,
     pub(super) logins: Vec<String>,
+    /// The directories that the agent creates while it renews a login.
+    pub(super) locks: Vec<String>,
     pub(super) conversations: Vec<String>,
     pub(super) caches: Vec<String>,
     pub(super) temporary: Vec<String>,
@@ -48,6 +50,7 @@ impl Agent {
         self.folders.extend(more.folders);
         self.logins.extend(more.logins);
         self.conversations.extend(more.conversations);
+        self.locks.extend(more.locks);
         self.caches.extend(more.caches);
         self.temporary.extend(more.temporary);
         self.code.extend(more.code);

@@ -7,8 +7,8 @@ use nexus_kernel::{Error, Result};
 
 use super::agents::{Agent, Part};
 use super::patterns::{LazyGlob, Patterns, is_literal};
-use super::sources::{Table, USER_FILE, parse, tables};
-use crate::paths::{Places, resolved};
+use super::sources::{Table, USER_FILE, parse, read_text, tables};
+use crate::paths::{Places, parent, resolved};
 
 /// Agents are numbered by their place in [`Settings::agents`].
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,8 +30,11 @@ pub(crate) struct Settings {
     programs: Vec<(LazyGlob, String)>,
     /// The directories above the agents' files.
     parents: HashSet<PathBuf>,
-    /// The files with tokens, each with the name of the agent that it belongs to.
-    pub(crate) tokens: Vec<(PathBuf, Option<String>)>,
+    /// The files with tokens and the folders of such files, each with the name of the agent that it belongs to.
+    tokens: Vec<(PathBuf, Option<String>)>,
+    pub(crate) locks: Vec<(PathBuf, String)>,
+    /// Whether an agent's folder is in the project, as in a repository of dotfiles.
+    has_agent_in_project: bool,
     /// The texts that a run shows at paths where no real file exists.
     pub(crate) defaults: Vec<(PathBuf, String)>,
 }
@@ -51,6 +54,10 @@ impl Settings {
         settings
             .add(places, all)
             .map_err(|error| error.with("file", file.display()))?;
+        for path in named_by_git(places, project) {
+            // A name that is no valid pattern is only a name that git has got wrong.
+            let _ = settings.roles.add(&path, Role::Code);
+        }
         Ok(settings)
     }
 
@@ -138,6 +145,12 @@ impl Settings {
         )? {
             self.add_tokens(&path, Some(&agent.name))?;
         }
+        self.has_agent_in_project |= folders.iter().any(|it| self.is_in_project(&resolved(it)));
+        self.locks.extend(
+            below(places, &folders, &agent.locks)?
+                .into_iter()
+                .map(|it| (it, agent.name.clone())),
+        );
         for program in &agent.programs {
             let pattern = format!("**/{}", program.trim_start_matches(['~', '/']));
             self.programs
@@ -152,12 +165,27 @@ impl Settings {
     }
 
     fn add_tokens(&mut self, path: &Path, agent: Option<&str>) -> Result<()> {
-        if !path.file_name().is_some_and(is_literal) || path.is_dir() {
-            let message = "`tokens` and `logins` take single files; list each of them";
+        if !path.file_name().is_some_and(is_literal) {
+            let message = "`tokens` and `logins` take no patterns; list each file";
             return Err(Error::invalid(message).with("path", path.display()));
         }
         self.tokens.push((resolved(path), agent.map(str::to_owned)));
         Ok(())
+    }
+
+    /// If a file has tokens, returns the agent that they belong to, if any.
+    pub(crate) fn owner_of_tokens(&self, path: &Path) -> Option<&Option<String>> {
+        let places = [path, parent(path)].map(Path::as_os_str);
+        self.tokens
+            .iter()
+            .find(|(it, _)| places.contains(&it.as_os_str()))
+            .map(|(_, agent)| agent)
+    }
+
+    pub(crate) fn has_tokens_in(&self, directory: &Path) -> bool {
+        self.tokens
+            .iter()
+            .any(|(it, _)| it == directory || parent(it) == directory)
     }
 
     pub(crate) fn is_in_project(&self, path: &Path) -> bool {
@@ -224,7 +252,7 @@ impl Settings {
 
     /// Returns the part of an agent's state that a path belongs to.
     pub(crate) fn state(&self, path: &Path) -> Option<(Part, &Agent)> {
-        if self.is_in_project(path) {
+        if self.is_in_project(path) && !self.has_agent_in_project {
             return None;
         }
         let found = self.roles.find(path, |it| matches!(it, Role::State(..)));
@@ -233,6 +261,14 @@ impl Settings {
             _ => None,
         });
         parts.min().map(|(part, agent)| (part, &self.agents[agent]))
+    }
+
+    /// Returns the agent that a file is a program of.
+    pub(crate) fn agent_of(&self, program: &Path) -> Option<&str> {
+        let text = program.to_string_lossy();
+        // Looking for the name first saves compiling the patterns.
+        let mut names = self.agents.iter().map(|it| it.name.as_str());
+        names.find(|name| text.contains(name) && self.is_program_of(name, program))
     }
 
     pub(crate) fn is_program_of(&self, agent: &str, program: &Path) -> bool {
@@ -254,4 +290,33 @@ fn below(places: &Places, folders: &[PathBuf], texts: &[String]) -> Result<Vec<P
     }
     paths.dedup();
     Ok(paths)
+}
+
+/// Returns the hooks and further configuration files that git's real configuration names.
+fn named_by_git(places: &Places, project: &Path) -> Vec<PathBuf> {
+    let hooks = std::fs::read_dir(project.join(".git/hooks"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut paths: Vec<_> = hooks
+        .filter(|it| it.file_type().is_ok_and(|it| it.is_symlink()))
+        .map(|it| it.path())
+        .collect();
+    for file in [
+        places.home.join(".gitconfig"),
+        places.home.join(".config/git/config"),
+        project.join(".git/config"),
+    ] {
+        let text = read_text(&file).ok().flatten().unwrap_or_default();
+        for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
+            let base = match key.trim().to_lowercase().as_str() {
+                "hookspath" => project,
+                "path" | "templatedir" => parent(&file),
+                _ => continue,
+            };
+            paths.push(places.whole(base, Path::new(value.trim().trim_matches('"'))));
+        }
+    }
+    paths.retain(|path| !project.starts_with(path));
+    paths
 }

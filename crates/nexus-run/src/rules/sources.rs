@@ -267,8 +267,11 @@ pub(crate) fn hide(places: &Places, paths: &[PathBuf]) -> Result<PathBuf> {
             access: Access::Hidden,
             path: path.clone(),
         })?;
-        let (rule, known) = (escaped(path)?, parse(&file, &text)?.hidden);
-        if known.contains(&rule) {
+        let rule = match path.strip_prefix(&places.home) {
+            Ok(rest) => format!("~/{}", escaped(rest)?),
+            Err(_) => escaped(path)?,
+        };
+        if parse(&file, &text)?.hidden.contains(&rule) {
             continue;
         }
         let root = toml::de::DeTable::parse(&text).ok();
@@ -316,7 +319,7 @@ pub(super) fn parse(file: &Path, text: &str) -> Result<Table> {
     })
 }
 
-fn read_text(file: &Path) -> Result<Option<String>> {
+pub(super) fn read_text(file: &Path) -> Result<Option<String>> {
     let mut bytes = Vec::new();
     let opened = crate::files::real::open(&resolved(file));
     match opened.and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)) {
@@ -349,6 +352,9 @@ fn draft(file: &Path, text: &str) -> io::Result<PathBuf> {
     fs::create_dir_all(crate::paths::parent(file))?;
     let path = file.with_extension(format!("{}.new", crate::clock::now()));
     let mut draft = File::create(&path)?;
+    if let Ok(old) = file.metadata() {
+        draft.set_permissions(old.permissions())?;
+    }
     let written = draft
         .write_all(text.as_bytes())
         .and_then(|()| draft.sync_all());

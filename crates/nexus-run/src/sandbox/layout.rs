@@ -28,7 +28,7 @@ pub(crate) const SYSTEM: [&str; 8] = [
     "/gnu/store",
 ];
 /// The directories that are private to each run, with their names in the run's folder.
-const PRIVATE: [(&str, &str); 2] = [("/tmp", "tmp"), ("/var/tmp", "var-tmp")];
+pub(crate) const PRIVATE: [(&str, &str); 2] = [("/tmp", "tmp"), ("/var/tmp", "var-tmp")];
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Layout {
@@ -131,6 +131,19 @@ impl Layout {
             network: None,
             limits: ResourceLimits::default(),
         })
+    }
+
+    /// Mounts real files read-only in place of the same files of the view.
+    pub(crate) fn bypass(&mut self, files: Vec<PathBuf>) {
+        for file in files {
+            let around = self
+                .mounts
+                .iter()
+                .rfind(|(place, _)| file.starts_with(&place.0));
+            if matches!(around, None | Some((_, Source::View))) {
+                self.mounts.push((AnyPath(file), Source::System));
+            }
+        }
     }
 }
 

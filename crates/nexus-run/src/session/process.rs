@@ -69,7 +69,9 @@ pub(super) fn forward(signals: &mut Signals, terminal: Option<&Terminal>, send: 
             SIGTSTP => send(SIGSTOP),
             SIGCONT => {
                 terminal.map(Terminal::resume);
-                send(SIGCONT);
+                if !terminal.is_some_and(Terminal::is_wanted_in_background) {
+                    send(SIGCONT);
+                }
             }
             signal => send(signal),
         }

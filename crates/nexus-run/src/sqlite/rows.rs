@@ -118,7 +118,8 @@ impl Merge {
     /// Applies the changes, or returns false and changes nothing. A row that both sides changed stays as it is in
     /// the real database, but it is a conflict in the `strict` tables, and where it could be two different rows.
     pub(crate) fn apply(self, strict: &[String]) -> Result<bool> {
-        self.0.execute_batch("BEGIN IMMEDIATE")?;
+        self.0
+            .execute_batch("PRAGMA secure_delete = true; BEGIN IMMEDIATE")?;
         for table in self.schema("new")?.keys() {
             let Table {
                 name,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::View;
-use crate::agents::{Fate, values};
+use crate::agents::{FAILED_RENEWAL, Fate, values};
 use crate::file_state::{Body, FileState};
 use crate::files::real;
 use crate::journal::Record;
@@ -23,6 +23,8 @@ const TOKEN_WORDS: [&str; 7] = [
     "secret",
     "key",
 ];
+/// The names of the processes that build agents' sandboxes, as the kernel shortens them.
+const SANDBOXES: [&str; 2] = ["bwrap", "codex-linux-san"];
 const TOKEN_FILE_BYTES_MAX: u64 = 4 << 20;
 /// The number of programs that are recorded as readers of one file.
 const READERS_MAX: usize = 8;
@@ -40,6 +42,27 @@ impl View {
             && files
                 .iter()
                 .all(|file| file.is_file() && self.run.state.stage.get(file).is_none())
+    }
+
+    pub(super) fn is_called_by_sandbox(&mut self) -> bool {
+        SANDBOXES.contains(&self.callers.process().name.as_str())
+    }
+
+    /// Returns whether a path is the caller's lock for renewing its login. That empty directory is not staged,
+    /// because it must also hold back the agent outside and in other runs.
+    pub(super) fn is_shared_lock(&mut self, path: &Path) -> bool {
+        let lock = self
+            .settings
+            .locks
+            .iter()
+            .find(|(lock, _)| lock == path)
+            .cloned();
+        lock.is_some_and(|(_, agent)| {
+            self.run.state.stage.get(path).is_none()
+                && self.shows_real(parent(path))
+                && real::is_directory(parent(path))
+                && self.is_called_by(&agent)
+        })
     }
 
     /// Returns whether the caller is the first program other than its agent to change some state.
@@ -112,16 +135,22 @@ impl View {
     pub(super) fn save_renewals(&mut self) -> io::Result<()> {
         for login in self.renewals.clone() {
             let entry = self.run.state.stage.get(&login).filter(|it| !it.foreign);
-            let is_ready = self.run.deserved_fate(&self.settings, &login) == Fate::Saved;
+            let fate = self.run.deserved_fate(&self.settings, &login);
             let is_changed = entry.map_or(Ok(false), |it| {
                 self.run.contents.matters(&it.change_at(&login))
             })?;
-            if is_ready || entry.is_none() {
-                self.renewals.remove(&login);
-            }
-            if is_ready {
+            if fate == Fate::Saved {
                 self.save_login(&login, is_changed)?;
+            } else if fate == Fate::Held(FAILED_RENEWAL) {
+                // The token may have been renewed elsewhere, so the agent gets the real login back.
+                self.run.append(Record::Pinned {
+                    sets: vec![Set(login.clone(), None)],
+                })?;
+                self.follow(&login);
+            } else if entry.is_some() {
+                continue;
             }
+            self.renewals.remove(&login);
         }
         Ok(())
     }
@@ -159,20 +188,20 @@ impl View {
         }
     }
 
-    pub(super) fn has_tokens(&self, path: &Path) -> bool {
-        self.settings
-            .tokens
-            .iter()
-            .any(|(file, _)| file.as_os_str() == path.as_os_str())
+    /// Returns whether the kernel must ask for a path at every use.
+    pub(super) fn is_uncached(&self, path: &Path, kind: fuser::FileType) -> bool {
+        match kind {
+            fuser::FileType::Directory => self.settings.locks.iter().any(|(lock, _)| lock == path),
+            _ => self.settings.owner_of_tokens(path).is_some(),
+        }
     }
 
     /// Records that the caller reads or copies a file, if that has tokens which are not its own.
     pub(super) fn note_reading(&mut self, path: &Path) -> io::Result<()> {
-        let Some((_, agent)) = self
+        let Some(agent) = self
             .settings
-            .tokens
-            .iter()
-            .find(|(file, _)| file == path)
+            .owner_of_tokens(path)
+            .filter(|_| !real::is_directory(path))
             .cloned()
         else {
             return Ok(());

@@ -34,13 +34,17 @@ pub(super) struct Callers {
 impl Callers {
     pub(super) fn program(&mut self) -> Option<Program> {
         let pid = self.process().pid;
-        let identity = (pid, fs::read_link(format!("/proc/{pid}/exe")).ok()?);
+        // The calling thread may outlive the main one, which then has no executable.
+        let identity = (
+            pid,
+            fs::read_link(format!("/proc/{}/exe", self.thread)).ok()?,
+        );
         if self
             .program
             .as_ref()
             .is_none_or(|known| known.0 != identity)
         {
-            self.program = program_of(pid, &identity.1).map(|program| (identity, program));
+            self.program = program_of(self.thread, &identity.1).map(|program| (identity, program));
         }
         self.program.as_ref().map(|(_, program)| program.clone())
     }

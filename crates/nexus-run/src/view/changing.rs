@@ -65,7 +65,7 @@ impl View {
                 copy: self.run.contents.save(path, before)?,
             };
         }
-        entry.now = now;
+        (entry.now, entry.placeholder) = (now, false);
         Ok(Set::new(path, entry))
     }
 
@@ -186,6 +186,10 @@ impl View {
         by: Owner,
     ) -> Done<Cached<FileAttr>> {
         let path = self.free_name(directory, name)?;
+        if matches!(new, New::Other(Body::Directory)) && self.is_shared_lock(&path) {
+            std::fs::create_dir(&path)?;
+            return self.found(directory, name);
+        }
         let (above, shown) = self.of(directory)?;
         let above = shown.thing(&above)?;
         let (body, file, did) = match new {
@@ -214,7 +218,11 @@ impl View {
                 0
             };
         }
-        let set = self.set(&path, Some(thing), Bytes::Discarded)?;
+        let is_plain = thing.is_file() || thing.is_directory();
+        let mut set = self.set(&path, Some(thing), Bytes::Discarded)?;
+        if let Some(entry) = set.1.as_mut().filter(|it| is_plain && it.before.is_none()) {
+            entry.placeholder = self.is_called_by_sandbox();
+        }
         self.commit(did, &path, None, vec![set])?;
         let made = self.found(directory, name)?;
         if let Some(file) = file {
@@ -249,7 +257,7 @@ impl View {
     fn removable(&mut self, path: &Path) -> Done<Option<FileState>> {
         self.permit(path, RequiredAccess::Change)?;
         match self.state_at(path)? {
-            Some(thing) if thing.is_directory() && !self.names(path)?.is_empty() => {
+            Some(thing) if thing.is_directory() && !self.entries(path)?.is_empty() => {
                 Err(Errno::ENOTEMPTY.into())
             }
             thing => Ok(thing),
@@ -259,8 +267,12 @@ impl View {
     pub(super) fn remove(&mut self, directory: Ino, name: &OsStr) -> Done<()> {
         let path = self.child(directory, name)?;
         let was = self.removable(&path)?.ok_or(Errno::ENOENT)?;
-        let set = self.set(&path, None, Bytes::Discarded)?;
-        self.commit(Action::Remove, &path, None, vec![set])?;
+        if was.is_directory() && self.is_shared_lock(&path) {
+            std::fs::remove_dir(&path)?;
+        } else {
+            let set = self.set(&path, None, Bytes::Discarded)?;
+            self.commit(Action::Remove, &path, None, vec![set])?;
+        }
         self.unname(&path, was);
         Ok(())
     }
@@ -284,7 +296,7 @@ impl View {
             self.permit(&moved(&path, &from, &to), RequiredAccess::Change)?;
             let thing = self.state_at(&path)?.ok_or(Errno::ENOENT)?;
             if thing.is_directory() {
-                ahead.extend(self.names(&path)?.iter().map(|name| path.join(name)));
+                ahead.extend(self.entries(&path)?.iter().map(|(name, _)| path.join(name)));
             }
             moving.push((path, thing));
         }
@@ -308,6 +320,7 @@ impl View {
     }
 
     pub(super) fn write(&mut self, ino: Ino, offset: u64, data: &[u8]) -> Done<()> {
+        self.check_not_reverted(ino)?;
         let file = self.fresh_content(ino, Action::Write, Bytes::Taken)?;
         let end = offset.saturating_add(data.len() as u64);
         self.run.contents.resize(&file, |size| size.max(end))?;
@@ -321,6 +334,7 @@ impl View {
         let (path, shown) = self.of(ino)?;
         let (thing, thread) = (shown.thing(&path)?, self.callers.thread);
         if matches!(thing.body, Body::Staged(content) if self.fresh.contains(&content))
+            && !self.run.is_placeholder(&path)
             && (self.nodes.get(ino)?.writer == thread || !self.is_first_foreign_change(&path))
         {
             let node = self.nodes.get_mut(ino)?;
@@ -379,6 +393,13 @@ impl View {
             () => return self.get_attributes(ino),
         };
         let (path, old) = self.changeable(ino)?;
+        if let Some(time) = set
+            .modified
+            .filter(|_| old.is_directory() && self.is_shared_lock(&path))
+        {
+            real::open(&path)?.set_modified(clock::time(time))?;
+            return self.get_attributes(ino);
+        }
         let new = FileState {
             mode: mode.unwrap_or(old.mode),
             uid: uid.unwrap_or(old.uid),

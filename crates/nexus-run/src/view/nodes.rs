@@ -25,6 +25,8 @@ pub(super) struct Node {
     pub(super) lasts: Duration,
     /// The state of the inode once it has no names left.
     pub(super) orphan: Option<Box<FileState>>,
+    /// Whether it lost its name by a drop or by going back, which its writers do not know.
+    pub(super) is_reverted: bool,
     /// The stamp of the real file when it was last read.
     pub(super) read: Option<Stamp>,
     /// The thread that last wrote to the inode.
@@ -39,6 +41,7 @@ impl Node {
             kind,
             lasts,
             orphan: None,
+            is_reverted: false,
             read: None,
             writer: 0,
         }

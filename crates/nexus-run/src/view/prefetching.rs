@@ -45,12 +45,7 @@ impl View {
         // Listing must neither prompt the user nor be logged as refused.
         let is_readable = matches!(self.verdict(&path).access, Access::Allow | Access::ReadOnly);
         let is_small = self.get_attributes(directory).ok()?.0.size <= DIRECTORY_BYTES_MAX;
-        let reads_tokens = files_before.is_some()
-            && self
-                .settings
-                .tokens
-                .iter()
-                .any(|(file, _)| parent(file) == &*path);
+        let reads_tokens = files_before.is_some() && self.settings.has_tokens_in(&path);
         (is_readable && is_small && !reads_tokens).then(|| Prefetch {
             directory: AnyPath(path.to_path_buf()),
             files_before,

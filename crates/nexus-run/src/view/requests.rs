@@ -4,13 +4,15 @@ use std::path::Path;
 
 use nexus_kernel::Result;
 
-use super::{Repositories, View};
+use super::nodes::Ino;
+use super::{Done, Repositories, View};
 use crate::file_state::is_directory;
 use crate::files::real;
 use crate::journal::Record;
 use crate::keep::Outcome;
 use crate::requests::RequestHandler;
 use crate::run::Run;
+use crate::sqlite;
 use crate::stage::Set;
 
 impl View {
@@ -33,8 +35,36 @@ impl View {
             let stays = will_be_directory && is_directory(old.as_ref());
             self.outdate(path, !stays);
             if let Some(old) = old.filter(|_| !stays) {
-                self.nodes.unname(path, old);
+                let orphan = self
+                    .nodes
+                    .unname(path, old)
+                    .and_then(|ino| self.nodes.get_mut(ino).ok());
+                orphan.into_iter().for_each(|node| node.is_reverted = true);
             }
+        }
+    }
+
+    /// Tells the user of a write to a file that was reverted while it was open. A database refuses the write,
+    /// because its program would take the transaction for committed.
+    pub(super) fn check_not_reverted(&mut self, ino: Ino) -> Done<()> {
+        let node = self.nodes.get(ino)?;
+        if !node.is_reverted {
+            return Ok(());
+        }
+        let (path, program) = (node.path(), self.callers.process().name);
+        let is_database = sqlite::database_of(&path).is_some() || self.run.is_database(&path);
+        let shown = self.run.shown(sqlite::database_of(&path).unwrap_or(&path));
+        let text = format!(
+            "{} had {shown} open when it was reverted, so its later writes are lost; restart it",
+            program.escape_debug()
+        );
+        if self.callers.thread != 0 && !self.run.notices().contains(&text) {
+            self.run.notice(text)?;
+        }
+        if is_database {
+            Err(fuser::Errno::ESTALE.into())
+        } else {
+            Ok(())
         }
     }
 

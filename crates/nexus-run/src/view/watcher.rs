@@ -127,6 +127,7 @@ impl View {
         }
         for ino in inodes {
             self.open.remove(&ino);
+            self.listings.remove(&ino);
             self.outdated.push(Outdated::Inode(ino));
         }
     }

@@ -28,6 +28,10 @@ pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
         event["hook_event_name"].as_str(),
         event["session_id"].as_str(),
     ) {
+        // What the agent did to start, such as adding a worktree, is no part of its first step.
+        if is_inside {
+            Request::Mark("start of a conversation".to_owned()).ask_own_run()?;
+        }
         return conversation::announce(id);
     }
     let mut labels = ["/tool_input/command", "/tool_name", "/toolName"].into_iter();

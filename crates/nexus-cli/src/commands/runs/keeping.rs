@@ -229,7 +229,11 @@ impl Discard {
             if self.everything {
                 self.confirm(&run)?;
                 for it in run.withdraw_agent_state()? {
-                    report::warn(&format!("{} stays: {}", it.path, printable(&it.reason)));
+                    report::warn(&format!(
+                        "what the run saved in {} could not be taken back: {}",
+                        it.path,
+                        printable(&it.reason)
+                    ));
                 }
             } else {
                 run.save_agent_state()?;

@@ -141,7 +141,10 @@ impl<'a> RefMerge<'a> {
 
     /// Creates the branch `nexus/RUN`, and returns its name.
     pub(super) fn label_branch(&mut self, commit: &str) -> Result<String> {
-        self.label(HEADS, "", commit)
+        let branch = self.label(HEADS, "", commit)?;
+        // The work of the next checkout must not replace this one's.
+        self.fixed.insert(format!("{HEADS}{branch}"));
+        Ok(branch)
     }
 
     /// Returns whether a commit follows from an old one, apart from the uncommitted work of an earlier keep.

@@ -44,8 +44,13 @@ pub(super) fn files(
         .collect();
     for (path, entry) in entries.into_iter().rev() {
         let is_folder = is_directory(entry.now.as_ref().or(entry.before.as_ref()));
+        // The logs of a database go with it, whatever git ignores.
+        let database = Some(stage.unit_of(path))
+            .filter(|it| stage.files_of(it).len() > 1 && run.is_database(it));
         if needed.contains(path.as_path())
-            || ignored.tree_of(path, is_folder)?.is_some()
+            || ignored
+                .tree_of(database.unwrap_or(path), is_folder)?
+                .is_some()
             || is_nested(path)
             || is_selective && !ignored.is_tracked(path)?
         {
@@ -53,6 +58,14 @@ pub(super) fn files(
             continue;
         }
         committed.insert(path.clone());
+        let change = match database {
+            Some(database) if database != path => continue,
+            Some(_) => run
+                .folded(path)
+                .could_not("apply the log of a database", path)?,
+            None if run.is_placeholder(path) => continue,
+            None => entry.change_at(path),
+        };
         let has_file = entry
             .before
             .iter()
@@ -61,10 +74,10 @@ pub(super) fn files(
         if has_file
             && run
                 .contents
-                .matters(&entry.change_at(path))
+                .matters(&change)
                 .could_not("compare a file", path)?
         {
-            let now = entry.now.clone().filter(|it| it.git_mode().is_some());
+            let now = change.to.filter(|it| it.git_mode().is_some());
             work.push((path.strip_prefix(work_tree).unwrap_or(path).to_owned(), now));
         }
     }
