@@ -18,7 +18,7 @@ use crate::rules::Rule;
 use crate::stage::{Change, Set};
 
 /// The format version. Increase it when earlier releases would misread the journal.
-pub(crate) const FORMAT: u32 = 2;
+pub(crate) const FORMAT: u32 = 3;
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]

@@ -149,3 +149,15 @@ fn a_run_of_format_2_keeps_its_commit_and_its_rules() {
         same "$(git log --format=%s | xargs) $(tail -n1 a) $(git status -s)" "two one ten ?? b""#
     ));
 }
+
+#[test]
+fn a_run_of_format_3_can_be_kept() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/run-format-3");
+    Desk::with("").sh(&format!(
+        r#"run=$DESK/data/nexus/runs/sample; mkdir -p $run; cp -r '{sample}/contents' $run
+        sed "s|/DESK|$DESK|g" '{sample}/journal' > $run/journal
+        said=$(nexus run show sample); has "$said" "were read by cat"; has "$said" "of codex are saved"
+        has "$(nexus run keep sample)" "not written by its agent"
+        same "$(python3 -c 'import sqlite3; print(*sqlite3.connect("db").execute("select x from t"))')" "(42,)""#
+    ));
+}
