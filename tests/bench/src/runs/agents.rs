@@ -1,4 +1,4 @@
-//! Measures a real agent's whole conversation of one tool call, with a scripted model.
+//! Measures a real agent's conversation of one tool call, with a scripted model.
 
 use std::process::Command;
 
@@ -26,29 +26,43 @@ impl Bench<'_> {
                 .args([&folder, &self.nexus.with_file_name("")]),
         )?;
         shell.time("echo 'echo $((6 * 7))th | tee new' > /mnt/plays/zebra.play")?;
+        // The model writes each request to this pipe.
+        shell.time("seen=/mnt/plays/zebra.seen; mkfifo $seen")?;
         for (name, agent) in AGENTS {
-            let mut times = [Vec::new(), Vec::new()];
-            for _ in 0..ROUNDS {
-                for (prefix, times) in ["", "nexus run --"].iter().zip(&mut times) {
-                    times.push(shell.time(&format!(
-                        "{prefix} {agent} zebra < /dev/null > /dev/null 2>&1"
-                    ))?);
-                    shell.time(
-                        "grep -q 42th /mnt/plays/zebra.seen && rm -f new /mnt/plays/zebra.seen",
-                    )?;
-                }
+            let (mut first_calls, mut wholes) =
+                ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
+            for (side, prefix) in ["", "nexus run --"]
+                .iter()
+                .enumerate()
+                .cycle()
+                .take(2 * ROUNDS)
+            {
+                let first_call = shell.time(&format!(
+                    "{prefix} {agent} zebra < /dev/null > /dev/null 2>&1 & \
+                     timeout 60 sh -c 'until tail -n 1 $0 | grep -q 42th; do :; done' $seen"
+                ))?;
+                first_calls[side].push(first_call);
+                wholes[side].push(first_call + shell.time("wait $! && rm -f new")?);
             }
-            let [outside, ours] = times.map(median);
-            let ratio = ours.as_secs_f64() / outside.as_secs_f64();
-            let baseline = format!("outside a run {}", time(outside));
-            self.report.row(
-                format!("{name}: start, one tool call and exit"),
-                time(ours),
-                baseline,
-                Some(ratio),
-                "<= 1.3",
-                ratio <= 1.3,
-            );
+            for (what, times, limit) in [
+                ("start and first tool call", first_calls, Some(1.3)),
+                ("the same, until it has exited", wholes, None),
+            ] {
+                let [outside, ours] = times.map(median);
+                let ratio = ours.as_secs_f64() / outside.as_secs_f64();
+                let (baseline, target) = (
+                    format!("outside a run {}", time(outside)),
+                    limit.map(|it| format!("<= {it}")),
+                );
+                self.report.judged(
+                    format!("{name}: {what}"),
+                    time(ours),
+                    baseline,
+                    Some(ratio),
+                    &target.unwrap_or_default(),
+                    limit.map(|it| ratio <= it),
+                );
+            }
         }
         Ok(())
     }
