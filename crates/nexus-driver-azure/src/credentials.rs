@@ -1,14 +1,19 @@
 //! Selection of the method that authenticates requests to Azure Blob Storage.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use azure_core::credentials::{Secret, TokenCredential};
 use azure_core::http::policies::Policy;
+use azure_core::http::{ClientOptions, Transport};
 use azure_identity::{
-    AzureCliCredential, ClientSecretCredential, ManagedIdentityCredential,
-    WorkloadIdentityCredential,
+    AzureCliCredential, ClientSecretCredential, ClientSecretCredentialOptions,
+    ManagedIdentityCredential, ManagedIdentityCredentialOptions, WorkloadIdentityCredential,
+    WorkloadIdentityCredentialOptions,
 };
 use nexus_kernel::{Error, Result};
+use nexus_outbound::Policy::{Direct, Proxied};
+use nexus_outbound::{Trust, http_client};
 
 use crate::shared_key::SharedKey;
 use crate::{AzureConfig, AzureCredentials};
@@ -32,7 +37,7 @@ impl AuthMethod {
         config: &AzureConfig,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self> {
-        let token = match &config.credentials {
+        let token: Arc<dyn TokenCredential> = match &config.credentials {
             AzureCredentials::Anonymous => return Ok(Self::None),
             AzureCredentials::Signature(signature) => {
                 return Ok(Self::Query(signature.trim_start_matches('?').to_owned()));
@@ -42,38 +47,53 @@ impl AuthMethod {
                 return Ok(Self::Signed(Arc::new(key)));
             }
             AzureCredentials::ManagedIdentity => {
-                ManagedIdentityCredential::new(None).map(|found| found as Arc<dyn TokenCredential>)
+                let options = ManagedIdentityCredentialOptions {
+                    client_options: token_client(Direct)?,
+                    user_assigned_id: None,
+                };
+                ManagedIdentityCredential::new(Some(options)).map_err(not_found)?
             }
-            AzureCredentials::Usual => usual(variable),
+            AzureCredentials::Usual => usual(variable)?,
         };
-        token.map(Self::Token).map_err(|error| {
-            Error::unauthenticated(
-                "no credentials found for Azure Blob Storage; set AZURE_TENANT_ID, \
-                 AZURE_CLIENT_ID and AZURE_CLIENT_SECRET, log in with `az login`, or \
-                 configure a key or a signature",
-            )
-            .because(error)
-        })
+        Ok(Self::Token(token))
     }
 }
 
-fn usual(
-    variable: impl Fn(&str) -> Option<String>,
-) -> azure_core::Result<Arc<dyn TokenCredential>> {
+fn not_found(error: azure_core::Error) -> Error {
+    Error::unauthenticated(
+        "no credentials found for Azure Blob Storage; set AZURE_TENANT_ID, AZURE_CLIENT_ID and \
+         AZURE_CLIENT_SECRET, log in with `az login`, or configure a key or a signature",
+    )
+    .because(error)
+}
+
+/// Replaces the SDK's HTTP client, which needs a process-wide TLS provider, and keeps its timeouts.
+fn token_client(policy: nexus_outbound::Policy) -> Result<ClientOptions> {
+    let http = http_client(policy, Trust::System, |http| {
+        http.connect_timeout(Duration::from_secs(20))
+            .read_timeout(Duration::from_secs(60))
+    })?;
+    Ok(ClientOptions {
+        transport: Some(Transport::new(Arc::new(http))),
+        ..ClientOptions::default()
+    })
+}
+
+fn usual(variable: impl Fn(&str) -> Option<String>) -> Result<Arc<dyn TokenCredential>> {
     let [tenant, client, secret] =
         ["AZURE_TENANT_ID", "AZURE_CLIENT_ID", "AZURE_CLIENT_SECRET"].map(&variable);
     if let (Some(tenant), Some(client), Some(secret)) = (tenant, client, secret) {
-        return Ok(ClientSecretCredential::new(
-            &tenant,
-            client,
-            Secret::new(secret),
-            None,
-        )?);
+        let client_options = token_client(Proxied)?;
+        let options = Some(ClientSecretCredentialOptions { client_options });
+        let found = ClientSecretCredential::new(&tenant, client, Secret::new(secret), options);
+        return Ok(found.map_err(not_found)?);
     }
     if variable("AZURE_FEDERATED_TOKEN_FILE").is_some() {
-        return Ok(WorkloadIdentityCredential::new(None)?);
+        let mut options = WorkloadIdentityCredentialOptions::default();
+        options.credential_options.client_options = token_client(Proxied)?;
+        return Ok(WorkloadIdentityCredential::new(Some(options)).map_err(not_found)?);
     }
-    Ok(AzureCliCredential::new(None)?)
+    Ok(AzureCliCredential::new(None).map_err(not_found)?)
 }
 
 #[cfg(test)]

@@ -8,20 +8,12 @@ use azure_core::error::ErrorKind;
 use azure_core::http::headers::Headers;
 use azure_core::http::{AsyncRawResponse, Body, HttpClient, Method, Request, Transport, Url};
 use futures::TryStreamExt;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::Result;
+use nexus_outbound::{Policy, Trust, http_client};
 use nexus_store_api::Progress;
 
 pub(crate) fn transport(url: &Url) -> Result<Transport> {
-    install_tls();
-    let mut http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-    if url.scheme() == "http" {
-        // Plain HTTP needs no certificates, and loading the system's takes longer than a request.
-        http = http.tls_certs_only([]);
-    }
-    let http = http.build().map_err(|error| {
-        Error::unavailable("cannot create the HTTP client; check this machine's TLS certificates")
-            .because(error)
-    })?;
+    let http = http_client(Policy::for_service(url), Trust::for_url(url), |http| http)?;
     Ok(Transport::new(Arc::new(Reporting(http))))
 }
 
@@ -66,14 +58,4 @@ impl HttpClient for Reporting {
 
 fn failed(error: impl std::error::Error + Send + Sync + 'static) -> azure_core::Error {
     azure_core::Error::new(ErrorKind::Io, error)
-}
-
-/// Installs the process-wide TLS provider, which the HTTP client uses.
-#[expect(
-    deprecated,
-    reason = "ring is the only provider in this build, and has no post-quantum algorithms"
-)]
-fn install_tls() {
-    // This fails if a provider is already installed, which works equally well.
-    let _ = rustls::crypto::ring::default_provider().install_default();
 }

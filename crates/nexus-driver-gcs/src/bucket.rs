@@ -419,7 +419,8 @@ fn check_name(bucket: &str) -> Result<()> {
     .with("bucket", bucket.escape_debug()))
 }
 
-/// Installs the process-wide TLS provider, which Google's crates use.
+/// Installs the process-wide TLS provider. Google's crates accept neither a provider nor an HTTP
+/// client, and panic without this when they build a client or sign with a service account's key.
 #[expect(
     deprecated,
     reason = "ring is the only provider in this build, and has no post-quantum algorithms"

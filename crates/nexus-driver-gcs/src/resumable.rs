@@ -18,6 +18,7 @@ use google_cloud_gax::exponential_backoff::ExponentialBackoff;
 use google_cloud_gax::retry_state::RetryState;
 use http::{Extensions, HeaderValue};
 use nexus_kernel::{ByteStream, Error, Result, Timestamp};
+use nexus_outbound::{Policy, Trust, http_client};
 use nexus_store_api::{Attempts, Progress};
 use reqwest::{Body, RequestBuilder, Response, Url};
 use serde::Deserialize;
@@ -126,21 +127,8 @@ impl Bucket {
 
 impl Uploader {
     pub(crate) fn new(uploads: Url, who: Credentials, backoff: ExponentialBackoff) -> Result<Self> {
-        let mut http = reqwest::Client::builder()
-            .http1_only()
-            .redirect(reqwest::redirect::Policy::none());
-        if uploads.scheme() == "http" {
-            // Plain HTTP needs no certificates, and loading the system's takes longer than a
-            // request.
-            http = http.tls_certs_only([]);
-        }
-        let http = http.build().map_err(|error| {
-            Error::unavailable(
-                "cannot create the HTTP client for uploads; check this machine's TLS \
-                 certificates",
-            )
-            .because(error)
-        })?;
+        let policy = Policy::for_service(&uploads);
+        let http = http_client(policy, Trust::for_url(&uploads), |http| http)?;
         Ok(Self {
             http,
             uploads,

@@ -5,11 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
+use nexus_outbound::{Policy, Trust, http_client};
 use nexus_service_api::{HttpAnswer, HttpClient, HttpRequest};
 use parking_lot::Mutex;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, TRANSFER_ENCODING};
-use reqwest::redirect::Policy;
 use reqwest::{Client, Method, Request, Url};
 
 use crate::config::{AllowedAtPort, AllowedHosts};
@@ -27,7 +27,7 @@ pub struct GuardedClient {
 /// names needs its own client.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Route {
-    tls: bool,
+    trust: Trust,
     named_port: Option<u16>,
 }
 
@@ -72,7 +72,7 @@ impl GuardedClient {
             return Err(refused(&place));
         }
         let route = Route {
-            tls: url.scheme() == "https",
+            trust: Trust::for_url(&url),
             named_port: self.hosts.names_port(port).then_some(port),
         };
         Ok(Target {
@@ -90,7 +90,7 @@ impl GuardedClient {
         }
         let resolver = Resolver(target.allowed.clone());
         // Building a client reads the system's certificates from disk, which blocks.
-        let made = tokio::task::spawn_blocking(move || new_client(route.tls, resolver)).await;
+        let made = tokio::task::spawn_blocking(move || new_client(route.trust, resolver)).await;
         let client = made.map_err(|why| {
             Error::unavailable("cannot create the HTTP client; try again").because(why)
         })??;
@@ -148,27 +148,12 @@ impl HttpClient for GuardedClient {
     }
 }
 
-fn new_client(tls: bool, resolver: Resolver) -> Result<Client> {
-    // Installation fails if a provider is already installed, which is harmless.
-    #[expect(
-        deprecated,
-        reason = "ring is the one provider here, and has no post-quantum algorithms"
-    )]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let mut builder = Client::builder()
-        .dns_resolver(resolver)
-        .no_proxy()
-        .redirect(Policy::none())
-        .retry(reqwest::retry::never())
-        .pool_max_idle_per_host(IDLE_CONNECTIONS_PER_HOST)
-        .user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")));
-    if !tls {
-        // Otherwise `build` fails on a machine that has no CA certificates.
-        builder = builder.tls_certs_only([]);
-    }
-    builder.build().map_err(|why| {
-        Error::unavailable("cannot create the HTTPS client; install the system's CA certificates")
-            .because(why)
+fn new_client(trust: Trust, resolver: Resolver) -> Result<Client> {
+    http_client(Policy::Direct, trust, |http| {
+        http.dns_resolver(resolver)
+            .retry(reqwest::retry::never())
+            .pool_max_idle_per_host(IDLE_CONNECTIONS_PER_HOST)
+            .user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")))
     })
 }
 

@@ -13,7 +13,6 @@ use rskafka::chrono::DateTime;
 use rskafka::client::partition::{Compression, PartitionClient, UnknownTopicHandling};
 use rskafka::client::{Client, ClientBuilder};
 use rskafka::record::Record;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -131,7 +130,7 @@ async fn bootstrap(address: &Address, broker: &str) -> Result<Client> {
             ..BackoffConfig::default()
         });
     if address.uses_tls {
-        builder = builder.tls_config(Arc::new(tls()));
+        builder = builder.tls_config(Arc::new(nexus_outbound::tls_config()?));
     }
     if let Some(login) = &address.login {
         builder = builder.sasl_config(login.clone());
@@ -163,15 +162,4 @@ async fn open(address: &Address) -> Result<PartitionClient> {
         UnknownTopicHandling::Error,
     );
     Box::pin(partition).await.map_err(failed)
-}
-
-#[expect(deprecated, reason = "ring is the only TLS provider in the build")]
-fn tls() -> ClientConfig {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .expect("ring supports the default TLS versions")
-        .with_root_certificates(roots)
-        .with_no_client_auth()
 }

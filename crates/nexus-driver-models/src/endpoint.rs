@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
+use nexus_outbound::{Policy, Trust};
 use nexus_service_api::{Embedder, LanguageModel};
 use reqwest::header::CONTENT_TYPE;
-use reqwest::redirect::Policy;
 use reqwest::{Client, Response, StatusCode, Url};
 use serde_json::{Value, json};
 
@@ -71,17 +71,8 @@ impl Endpoint {
              password, such as https://api.openai.com/v1 or http://localhost:11434/v1",
             )
         })?;
-        // This fails harmlessly if a default provider is already installed.
-        #[expect(
-            deprecated,
-            reason = "ring is the one provider here, and has no post-quantum algorithms"
-        )]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let http = Client::builder().redirect(Policy::none()).build();
-        let http = http.map_err(|why| {
-            Error::unavailable("cannot create an HTTP client; install the system's CA certificates")
-                .with("cause", why)
-        })?;
+        let policy = Policy::for_service(&base);
+        let http = nexus_outbound::http_client(policy, Trust::System, |http| http)?;
         Ok(Self {
             http,
             base,

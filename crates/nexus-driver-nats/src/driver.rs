@@ -60,6 +60,10 @@ async fn open(address: &Address) -> Result<Context> {
     // Otherwise the library reconnects forever, even after its client is dropped (see
     // `handle_reconnect`). A value of 0 would mean no limit.
     let options = options.max_reconnects(1);
+    // With its own TLS settings, the library would install a process-wide provider. TLS is used if
+    // the URL or the server requires it.
+    let tls = nexus_outbound::tls_config()?;
+    let options = options.tls_client_config(tls).tls_optional();
     let options = options.name("nexus").ignore_discovered_servers();
     let client = timeout(ANSWERS_WITHIN, Box::pin(options.connect(&address.server))).await;
     let client = client.map_err(|_| silent(address))?;

@@ -47,7 +47,6 @@ impl OidcProvider {
     /// has no trusted certificates.
     pub fn new(config: OidcConfig, clock: Arc<dyn Clock>) -> Result<Self> {
         let http = client(&config.check()?)?;
-        crate::crypto::install();
         let cache = Cache::new(config.issuer.clone(), http.clone(), Arc::clone(&clock));
         Ok(Self {
             config,

@@ -4,48 +4,25 @@
 use std::time::Duration;
 
 use nexus_kernel::{Error, Result};
+use nexus_outbound::{Policy, Trust, http_client};
 use reqwest::header::ACCEPT;
-use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use url::Url;
-
-use crate::config::is_loopback;
 
 /// The timeout of a whole request, from connecting to the last byte.
 const DEADLINE: Duration = Duration::from_secs(15);
 pub(crate) const ANSWER_MAX: usize = 1 << 20;
 
 pub(crate) fn client(issuer: &Url) -> Result<Client> {
-    install_tls();
-    let mut http = Client::builder()
-        .user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")))
-        .redirect(Policy::none())
-        .timeout(DEADLINE)
-        // Requests are rare, and an authorisation code that is lost on a stale connection cannot be
-        // sent again.
-        .pool_max_idle_per_host(0);
-    if is_loopback(issuer) {
-        http = http.no_proxy();
-    }
-    if issuer.scheme() == "http" {
-        // Plain HTTP needs no certificates, and the machine may have none.
-        http = http.tls_certs_only([]);
-    }
-    http.build().map_err(|error| {
-        Error::unavailable("cannot create the HTTP client; check this machine's CA certificates")
-            .because(error)
+    let policy = Policy::for_service(issuer);
+    http_client(policy, Trust::for_url(issuer), |http| {
+        http.user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")))
+            .timeout(DEADLINE)
+            // Requests are rare, and an authorisation code that is lost on a stale connection
+            // cannot be sent again.
+            .pool_max_idle_per_host(0)
     })
-}
-
-/// Installs the process-wide TLS crypto provider, which the HTTP client uses.
-#[expect(
-    deprecated,
-    reason = "ring is the one provider here, and has no post-quantum algorithms"
-)]
-fn install_tls() {
-    // This fails only if a provider is already installed, which is harmless.
-    let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
 pub(crate) struct ProviderResponse {

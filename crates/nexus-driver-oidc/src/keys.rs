@@ -1,18 +1,23 @@
 //! Selects the provider's signing keys that match a token, and verifies the token's signature.
 
-use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation};
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use nexus_kernel::{Error, Result};
 use serde_json::Value;
 
 use crate::claims::Claims;
+use crate::crypto::verify;
 use crate::error::Check;
 
 pub(crate) const TOKEN_MAX: usize = 64 << 10;
 
 /// An unverified token. Keys and URLs in its header are never used.
 pub(crate) struct Token<'a> {
-    text: &'a str,
+    /// The encoded header and claims, which the signature covers.
+    message: &'a [u8],
+    claims: Vec<u8>,
+    signature: Vec<u8>,
     algorithm: Algorithm,
     key_id: Option<String>,
 }
@@ -22,12 +27,28 @@ impl<'a> Token<'a> {
         Check::Form.holds(text.len() <= TOKEN_MAX)?;
         let header = jsonwebtoken::decode_header(text).map_err(|_| Check::Form.failed())?;
         Check::Algorithm.holds(header.alg.family() != AlgorithmFamily::Hmac)?;
+        // The only supported extension is `b64` with its default value (RFC 7797).
+        Check::Form.holds(match header.extras.get::<bool>("b64") {
+            Ok(None) => header.crit.is_none(),
+            Ok(Some(true)) => header.crit.is_none_or(|names| names == ["b64"]),
+            _ => false,
+        })?;
+        let (message, signature) = split_last(text)?;
         Ok(Self {
-            text,
+            message: message.as_bytes(),
+            claims: split_last(message)?.1,
+            signature,
             algorithm: header.alg,
             key_id: header.kid,
         })
     }
+}
+
+/// Splits off the last part of a token, and decodes that part.
+fn split_last(text: &str) -> Result<(&str, Vec<u8>)> {
+    let (rest, last) = text.rsplit_once('.').ok_or_else(|| Check::Form.failed())?;
+    let last = BASE64_URL_SAFE_NO_PAD.decode(last);
+    Ok((rest, last.map_err(|_| Check::Form.failed())?))
 }
 
 struct Key {
@@ -87,20 +108,18 @@ impl Keys {
     /// Returns the token's claims if one of the keys signed it, or `None` if a newer key may have
     /// signed it.
     pub(crate) fn open(&self, token: &Token<'_>) -> Result<Option<Claims>> {
-        // `Claims` checks expiry and audience itself, using the injected clock.
-        let mut signature_only = Validation::new(token.algorithm);
-        signature_only.required_spec_claims.clear();
-        signature_only.validate_exp = false;
-        signature_only.validate_aud = false;
         let mut key_is_known = false;
         for key in self.0.iter().filter(|key| key.fits(token)) {
-            let opened = jsonwebtoken::decode(token.text, &key.public, &signature_only);
-            match opened.map_err(jsonwebtoken::errors::Error::into_kind) {
-                Ok(opened) => return Ok(Some(opened.claims)),
-                Err(ErrorKind::InvalidSignature) => key_is_known = token.key_id.is_some(),
-                Err(ErrorKind::Json(_)) => return Err(Check::Claims.failed()),
-                Err(_) => return Err(Check::Form.failed()),
+            if verify(
+                token.algorithm,
+                &key.public,
+                token.message,
+                &token.signature,
+            ) {
+                let claims = serde_json::from_slice(&token.claims);
+                return claims.map(Some).map_err(|_| Check::Claims.failed());
             }
+            key_is_known = token.key_id.is_some();
         }
         if key_is_known {
             Err(Check::Signature.failed())

@@ -9,7 +9,7 @@
 //! | `discovery` | discovery of the provider's endpoints and signing keys |
 //! | `cache` | the cache of discovery results |
 //! | `keys` | signature verification |
-//! | `crypto` | a `jsonwebtoken` crypto provider that uses ring |
+//! | `crypto` | signature verification with ring |
 //! | `claims` | validation of a token's claims |
 //! | `http` | HTTP requests with time and size limits |
 //! | `error` | errors for rejected tokens and authorisation codes |

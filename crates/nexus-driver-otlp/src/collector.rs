@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
+use nexus_outbound::{Policy, Trust, http_client};
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
-use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 
 /// The timeout from the start of connecting until the response headers arrive.
@@ -22,24 +22,12 @@ pub(crate) struct Collector {
 
 impl Collector {
     pub(crate) fn at(url: Url) -> Result<Self> {
-        // Installation fails if a provider is already installed, which is harmless.
-        #[expect(
-            deprecated,
-            reason = "ring is the one provider here, and has no post-quantum algorithms"
-        )]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let mut http = Client::builder()
-            .redirect(Policy::none())
-            .timeout(DEADLINE)
-            // Each request has its own runtime, so a pooled connection would be unusable
-            // afterwards.
-            .pool_max_idle_per_host(0);
-        if url.scheme() == "http" {
-            // Plain HTTP needs no CA certificates, and the machine may have none.
-            http = http.tls_certs_only([]);
-        }
+        let http = http_client(Policy::for_service(&url), Trust::for_url(&url), |http| {
+            // Each request has its own runtime, so a pooled connection would be unusable afterwards.
+            http.timeout(DEADLINE).pool_max_idle_per_host(0)
+        })?;
         Ok(Self {
-            http: http.build().map_err(crate::error::no_client)?,
+            http,
             url,
             is_away: AtomicBool::new(false),
         })

@@ -12,13 +12,6 @@ pub(crate) fn invalid_url(cause: impl Display) -> Error {
     .with("cause", cause)
 }
 
-pub(crate) fn no_client(cause: reqwest::Error) -> Error {
-    Error::unavailable(
-        "cannot create the HTTP client for traces; install the system's CA certificates",
-    )
-    .with("cause", cause)
-}
-
 pub(crate) fn no_exporter(cause: ExporterBuildError) -> Error {
     Error::invalid(
         "cannot start trace export; check `traces.endpoint` and the OTEL_* environment \

@@ -88,11 +88,19 @@ impl RedisConfig {
                 .with("protocols", SCHEMES.join(", ")));
         }
         self.check_options()?;
-        install_tls();
-        let mut config = Config::from_url(&self.uri).map_err(|why| {
+        // Given a `rediss` URL, the client would install a process-wide TLS provider.
+        let without_tls = self
+            .uri
+            .strip_prefix("rediss")
+            .map(|rest| format!("redis{rest}"));
+        let uri = without_tls.as_ref().unwrap_or(&self.uri);
+        let mut config = Config::from_url(uri).map_err(|why| {
             wrong("invalid cache store URL; expected, for example, redis://127.0.0.1:6379")
                 .because(why)
         })?;
+        if without_tls.is_some() {
+            config.tls = Some(nexus_outbound::tls_config()?.into());
+        }
         config.fail_fast = false;
         let mut builder = Builder::from_config(config);
         builder
@@ -137,16 +145,6 @@ impl RedisConfig {
                 .with("options", OPTIONS.join(", ")),
         )
     }
-}
-
-/// Installs the process-wide TLS provider, which the Redis client uses.
-#[expect(
-    deprecated,
-    reason = "ring is the only provider in this build, and has no post-quantum algorithms"
-)]
-fn install_tls() {
-    // This fails if a provider is already installed, which works equally well.
-    let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
 fn wrong(message: &'static str) -> Error {

@@ -14,11 +14,10 @@ use aws_sdk_s3::config::retry::RetryConfig;
 use aws_sdk_s3::config::timeout::TimeoutConfig;
 use aws_sdk_s3::config::{
     BehaviorVersion, Config, Region, RequestChecksumCalculation, ResponseChecksumValidation,
-    SharedHttpClient, StalledStreamProtectionConfig,
+    StalledStreamProtectionConfig,
 };
 use aws_sdk_s3::operation::head_object::HeadObjectOutput;
 use aws_sdk_s3::primitives::DateTime;
-use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Entropy;
@@ -28,6 +27,7 @@ use crate::calls::Retrier;
 use crate::config::S3Config;
 use crate::credentials::{RenewableCredentials, Source};
 use crate::transfer::ReportProgress;
+use crate::transport::http_client;
 
 /// The metadata field that identifies the put that stored an object. A put uses it to recognise its
 /// own object after a lost response.
@@ -225,18 +225,6 @@ pub(crate) fn quoted(etag: String) -> String {
         true => etag,
         false => format!("\"{etag}\""),
     }
-}
-
-/// Creates the HTTP client. Certificates are loaded only if TLS may be needed, either for the
-/// endpoint or for discovering credentials.
-fn http_client(config: &S3Config) -> SharedHttpClient {
-    let client = aws_smithy_http_client::Builder::new();
-    let endpoint = config.endpoint.as_ref();
-    if config.keys.is_some() && endpoint.is_some_and(|endpoint| endpoint.0.starts_with("http:")) {
-        return client.build_http();
-    }
-    let tls = Provider::Rustls(CryptoMode::Ring);
-    client.tls_provider(tls).build_https()
 }
 
 async fn region_of(surroundings: &ProviderConfig) -> Region {

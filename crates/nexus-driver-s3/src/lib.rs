@@ -10,6 +10,7 @@
 //! | `driver.rs` | [`S3Store`], which implements `ObjectStore` |
 //! | `external.rs` | [`S3Bucket`], which implements `ExternalStore` |
 //! | `bucket.rs` | the connection and the basic requests |
+//! | `transport.rs` | the HTTP client, and its use of proxies |
 //! | `credentials.rs` | loading and renewal of credentials |
 //! | `probe.rs` | the checks of the server when a bucket is opened |
 //! | `calls.rs` | retries and deadlines |
@@ -43,6 +44,7 @@ mod probe;
 mod properties;
 mod remove;
 mod transfer;
+mod transport;
 mod upload;
 
 pub use config::{Encryption, S3Config};

@@ -15,6 +15,7 @@ mod network;
 mod opening;
 mod profiles;
 mod properties;
+mod proxies;
 mod rotation;
 
 object_store_contract!(blobs(|_| {}).await);

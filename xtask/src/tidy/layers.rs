@@ -11,6 +11,7 @@ const ARCHIVE: &str = "nexus-archive";
 const MACROS: &str = "nexus-macros";
 const BUFFERS: &str = "nexus-buffers";
 const RESOURCES: &str = "nexus-resources";
+const OUTBOUND: &str = "nexus-outbound";
 const COMPRESSION: &str = "nexus-compression";
 const CONSOLE: &str = "nexus-console";
 const TEXT: &str = "nexus-text";
@@ -132,6 +133,7 @@ const BELOW_CLI: &[&str] = &[
     FUSE_ENGINE,
     "nexus-remote",
     "nexus-run",
+    OUTBOUND,
     CONSOLE,
     TEXT,
 ];
@@ -160,7 +162,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             "nexus-tree",
         ],
         SERVICES => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
-        RESOURCES | "nexus-index" => &[KERNEL],
+        OUTBOUND | RESOURCES | "nexus-index" => &[KERNEL],
         KNOWLEDGE => &[
             KERNEL,
             API,
@@ -189,7 +191,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-client" => &[KERNEL, API, ARCHIVE, TYPES, "nexus-proto"],
         "nexus-remote" => &[KERNEL, SERVICE_API, TYPES, FUSE_ENGINE, "nexus-client"],
         "nexus-cli" => BELOW_CLI,
-        name if name.starts_with(DRIVER) => &[KERNEL, SERVICE_API, STORE_API],
+        name if name.starts_with(DRIVER) => &[KERNEL, SERVICE_API, STORE_API, OUTBOUND],
         _ => return Err(Unplaced),
     }))
 }

@@ -6,7 +6,6 @@ fn found(variables: &[(&str, &str)]) -> String {
         let found = variables.iter().find(|(known, _)| *known == name);
         found.map(|(_, value)| (*value).to_owned())
     };
-    crate::transport::transport(&"http://127.0.0.1".parse().unwrap()).unwrap();
     match AuthMethod::find(&config, variable).unwrap() {
         AuthMethod::Token(token) => format!("{token:?}"),
         _ => panic!("the usual credentials give a token"),

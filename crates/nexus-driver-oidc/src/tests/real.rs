@@ -117,6 +117,7 @@ async fn a_changed_token_is_refused(server: &OidcServer) {
     let (message, signature) = ada.rsplit_once('.').unwrap();
     let (header, _) = message.split_once('.').unwrap();
     let claims = bob.split('.').nth(1).unwrap();
+    let critical = encoded(json!({ "alg": "RS256", "crit": ["new"] }).to_string());
     let with = |algorithm| encoded(json!({ "alg": algorithm }).to_string());
     for (token, check) in [
         (format!("{header}.{claims}.{signature}"), "signature"),
@@ -129,6 +130,7 @@ async fn a_changed_token_is_refused(server: &OidcServer) {
         (format!("{}.{claims}.{signature}", with("ES256")), "key"),
         (format!("{ada}.more"), "form"),
         (String::new(), "form"),
+        (format!("{critical}.{claims}.{signature}"), "form"),
     ] {
         refused(driver.verify(&token).await, check);
     }
@@ -142,7 +144,6 @@ async fn a_modulus_with_a_byte_for_its_sign_is_the_same_key(server: &OidcServer)
     let modulus = &mut jwks["keys"][0]["n"];
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(modulus.as_str().unwrap());
     *modulus = encoded([vec![0], bytes.unwrap()].concat()).into();
-    crate::crypto::install();
     let (keys, token) = (Keys::of(&jwks).unwrap(), server.token("ada"));
     assert!(keys.open(&Token::parse(&token).unwrap()).unwrap().is_some());
 }

@@ -268,3 +268,19 @@ async fn an_address_that_is_none_is_refused() {
         RedisConfig::new(address).check().expect(address);
     }
 }
+
+#[test]
+fn only_rediss_urls_use_tls() {
+    for rest in [
+        "://host",
+        "-cluster://host:1",
+        "-sentinel://host?sentinelServiceName=a",
+    ] {
+        for (scheme, tls) in [("redis", false), ("rediss", true)] {
+            let client = RedisConfig::new(format!("{scheme}{rest}"))
+                .client()
+                .unwrap();
+            assert_eq!(client.get_config().unwrap().uses_tls(), tls);
+        }
+    }
+}

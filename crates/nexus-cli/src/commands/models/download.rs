@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use nexus_client::{Error, Result};
+use nexus_outbound::{Policy, Trust};
 use reqwest::header::RANGE;
 use reqwest::{Client, StatusCode, Url};
 use sha2::{Digest, Sha256};
@@ -132,19 +133,11 @@ impl Transfer<'_> {
 
 /// Creates a client that follows redirects, and uses the proxies that the environment names.
 fn client() -> Result<Client> {
-    // This fails harmlessly if a default provider is already installed.
-    #[expect(
-        deprecated,
-        reason = "ring is the one provider here, and has no post-quantum algorithms"
-    )]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = Client::builder()
-        .user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(SILENCE_MAX)
-        .read_timeout(SILENCE_MAX);
-    client.build().map_err(|why| {
-        Error::unavailable("cannot create an HTTP client; install the system's CA certificates")
-            .with("cause", why)
+    nexus_outbound::http_client(Policy::Proxied, Trust::System, |http| {
+        http.user_agent(concat!("nexus/", env!("CARGO_PKG_VERSION")))
+            .redirect(reqwest::redirect::Policy::default())
+            .connect_timeout(SILENCE_MAX)
+            .read_timeout(SILENCE_MAX)
     })
 }
 
