@@ -1,7 +1,7 @@
 //! The generated pages in `docs/reference` match the code.
 //!
-//! Each test renders one page and compares it with the file. `cargo xtask docs` runs the same tests
-//! with the variable [`WRITE`] set, which makes them write the files instead.
+//! Each test renders its pages and compares them with the files. `cargo xtask docs` runs the same
+//! tests with the variable [`WRITE`] set, which makes them write the files instead.
 
 mod commands;
 mod errors;
@@ -20,7 +20,20 @@ const GENERATED: &str = "This page is generated from the code by `cargo xtask do
 
 #[test]
 fn the_page_of_commands_is_current() {
-    check("commands.md", "Commands", &commands::blocks());
+    let pages = commands::pages();
+    for page in &pages {
+        check(&page.file, &page.title, &page.blocks);
+    }
+    let folder = repository().join("docs/reference/commands");
+    for entry in fs::read_dir(folder).expect("the folder exists") {
+        let path = entry.expect("the folder is readable").path();
+        let is_generated = pages.iter().any(|page| path.ends_with(&page.file));
+        assert!(
+            is_generated,
+            "{} belongs to no topic; delete it",
+            path.display()
+        );
+    }
 }
 
 #[test]
@@ -57,6 +70,8 @@ fn check(name: &str, title: &str, blocks: &[String]) {
     let page = lines.join("\n") + "\n";
     let path = repository().join("docs/reference").join(name);
     if std::env::var_os(WRITE).is_some() {
+        let folder = path.parent().expect("a page is in a folder");
+        fs::create_dir_all(folder).expect("docs/reference is writable");
         fs::write(path, page).expect("docs/reference is writable");
         return;
     }

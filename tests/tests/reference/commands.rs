@@ -1,4 +1,4 @@
-//! Renders the page of commands from the argument parsers of `nexus` and `nexus-node`.
+//! Renders the pages of commands from the argument parsers of `nexus` and `nexus-node`.
 //!
 //! The topics and the global options of `nexus` are not part of its public parser, so they come
 //! from the real program, which runs with a fixed environment and without a terminal.
@@ -10,11 +10,22 @@ use super::markdown::{code, fenced, sentence, table};
 
 const INTRODUCTION: &str = "\
 Nexus has two programs. `nexus` is the command-line client, and `nexus-node` is the server. This
-page lists every command of both. `nexus help COMMAND` and `nexus-node help COMMAND` print the same
+page links to every command of both. `nexus help COMMAND` and `nexus-node help COMMAND` print the same
 descriptions. Most subcommands of `nexus` also accept common synonyms of their verb, such as `ls`
 for `list` and `rm` for `remove`. [Errors](errors.md) lists the exit statuses.";
 
-pub(super) fn blocks() -> Vec<String> {
+const SEE_INDEX: &str =
+    "[Commands](../commands.md) lists the other topics, and the global options of `nexus`.";
+
+pub(super) struct Page {
+    /// The path from `docs/reference`.
+    pub(super) file: String,
+    pub(super) title: String,
+    pub(super) blocks: Vec<String>,
+}
+
+/// Returns a page for each topic of `nexus`, a page for `nexus-node`, and their index.
+pub(super) fn pages() -> Vec<Page> {
     let nexus = built(nexus_cli::Cli::command());
     let node = built(nexus_node::command_line());
     let all = help("all");
@@ -25,34 +36,53 @@ pub(super) fn blocks() -> Vec<String> {
         assert!(is_listed, "`nexus help all` does not list `{name}`");
     }
 
-    let mut contents = vec![[
-        "[Global options](#global-options)".to_owned(),
-        "The options that are common to the commands of `nexus`".to_owned(),
-    ]];
-    let mut body = vec!["## Global options".to_owned(), fenced(&help("options"))];
+    let (mut pages, mut contents) = (Vec::new(), Vec::new());
+    let mut add = |heading: &str, program: &str, names: &[&str], sections: Vec<String>| {
+        let file = format!("commands/{}.md", heading.to_lowercase().replace(' ', "-"));
+        contents.push([format!("[{heading}]({file})"), links(&file, program, names)]);
+        let mut blocks = vec![SEE_INDEX.to_owned()];
+        blocks.extend(sections);
+        let title = format!("Commands: {heading}");
+        pages.push(Page {
+            file,
+            title,
+            blocks,
+        });
+    };
     for (heading, names) in &topics {
-        contents.push([(*heading).to_owned(), links("nexus", names)]);
-        body.push(format!("## {heading}"));
+        let mut sections = vec![format!("Commands: {}.", links("", "nexus", names))];
         for name in names {
             let command = nexus.find_subcommand(name).expect("the command exists");
-            describe(&mut body, &format!("nexus {name}"), command, Some(&nexus));
+            describe(
+                &mut sections,
+                &format!("nexus {name}"),
+                command,
+                Some(&nexus),
+            );
         }
+        add(heading, "nexus", names, sections);
     }
     let names: Vec<_> = visible(&node).map(Command::get_name).collect();
-    contents.push([
-        "[The server](#nexus-node)".to_owned(),
-        links("nexus-node", &names),
-    ]);
-    body.push("## The server".to_owned());
-    describe(&mut body, "nexus-node", &node, None);
+    let mut sections = Vec::new();
+    describe(&mut sections, "nexus-node", &node, None);
+    add("The server", "nexus-node", &names, sections);
 
-    let mut blocks = vec![
-        INTRODUCTION.to_owned(),
-        "## Contents".to_owned(),
-        table(["Topic", "Commands"], &contents),
-    ];
-    blocks.extend(body);
-    blocks
+    pages.push(index(&contents));
+    pages
+}
+
+fn index(contents: &[[String; 2]]) -> Page {
+    Page {
+        file: "commands.md".to_owned(),
+        title: "Commands".to_owned(),
+        blocks: vec![
+            INTRODUCTION.to_owned(),
+            "## Topics".to_owned(),
+            table(["Topic", "Commands"], contents),
+            "## Global options".to_owned(),
+            fenced(&help("options")),
+        ],
+    }
 }
 
 /// Completes a parser, so that its usage lines and arguments can be formatted.
@@ -79,21 +109,21 @@ fn visible(command: &Command) -> impl Iterator<Item = &Command> {
     command.get_subcommands().filter(|own| !own.is_hide_set())
 }
 
-/// Links to the sections of these subcommands of `path`.
-fn links(path: &str, names: &[&str]) -> String {
+/// Links to the sections of these subcommands of `path` in `file`, which is empty for the same page.
+fn links(file: &str, path: &str, names: &[&str]) -> String {
     let anchor = path.replace(' ', "-");
     let links = names
         .iter()
-        .map(|name| format!("[`{name}`](#{anchor}-{name})"));
+        .map(|name| format!("[`{name}`]({file}#{anchor}-{name})"));
     links.collect::<Vec<_>>().join(", ")
 }
 
 /// Appends the sections of a command and of its subcommands. `path` is the command as it is typed.
 fn describe(blocks: &mut Vec<String>, path: &str, command: &Command, parent: Option<&Command>) {
     let level = if path.split(' ').count() > 2 {
-        "####"
-    } else {
         "###"
+    } else {
+        "##"
     };
     blocks.push(format!("{level} {path}"));
     if let Some(about) = command.get_long_about().or(command.get_about()) {
@@ -106,7 +136,7 @@ fn describe(blocks: &mut Vec<String>, path: &str, command: &Command, parent: Opt
     }
     let names: Vec<_> = visible(command).map(Command::get_name).collect();
     if !names.is_empty() {
-        blocks.push(format!("Subcommands: {}.", links(path, &names)));
+        blocks.push(format!("Subcommands: {}.", links("", path, &names)));
     }
     blocks.extend(argument_tables(command, parent));
     if let Some(notes) = command.get_after_long_help().or(command.get_after_help()) {
