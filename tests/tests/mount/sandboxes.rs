@@ -88,6 +88,26 @@ steps:
 }
 
 #[test]
+fn a_zone_with_many_long_scripts_leaves_a_slot_for_another_zone() {
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_SANDBOXES_FOR", "writers")]);
+    let busy = node.cli();
+    let quiet = node.cli_with(busy.ok(["zone", "create", "acme"]).trim());
+    for (cli, script) in [(&busy, "sleep 600"), (&quiet, "echo ran > out")] {
+        cli.ok(["workflow", "commands", "/p"]);
+        let workflow = format!("on: {{files: in/*}}\nsteps: [{{run: '{script}'}}]");
+        enable(cli, "/p/.nexus/workflows/w.yaml", &workflow);
+    }
+    for file in 0..9 {
+        busy.ok(["write", "-p", &format!("/p/in/{file}"), "x"]);
+    }
+    until(&busy, "ls -a /p", |said| said.matches(".run-").count() >= 4);
+    quiet.ok(["write", "-p", "/p/in/0", "x"]);
+    until(&quiet, "cat /p/out", |said| said == "ran\n");
+    assert!(node.stop().success());
+}
+
+#[test]
 fn the_forks_of_sandboxes_and_workflows_are_hidden_from_colleagues() {
     let home = Home::new();
     let node = home.start_with(&[("NEXUS_SANDBOXES_FOR", "writers")]);

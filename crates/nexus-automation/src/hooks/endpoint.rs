@@ -4,12 +4,14 @@
 use std::io;
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
+use nexus_resources::{Capacity, FairSemaphore};
 use nexus_service_api::{HookCall, Verdict};
 use nexus_services::vault::StoredSecret;
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -17,7 +19,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
-use tokio::sync::Semaphore;
 
 use crate::context::{ZoneContext, encode};
 use crate::signing::{OutgoingMessage, Secret};
@@ -27,7 +28,8 @@ const ANSWER_BYTES_MAX: usize = 8 << 20;
 const REFUSES: i32 = 2;
 
 /// Limits how many hook programs run at once, across all zones.
-static PROGRAMS: Semaphore = Semaphore::const_new(32);
+static PROGRAMS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::new(Capacity::slots(32, 16)));
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -99,7 +101,7 @@ impl Endpoint {
                 answer.body
             }
             Self::Program(name) => {
-                let ran = run(program(context, name)?, &body).await;
+                let ran = run(context, program(context, name)?, &body).await;
                 let (status, output, errors) = ran.map_err(|why| {
                     Error::unavailable("cannot run the hook's program").with("cause", why)
                 })?;
@@ -195,10 +197,12 @@ fn program(context: &ZoneContext, name: &str) -> Result<PathBuf> {
 /// Runs a program and returns its exit status, standard output and standard error. Dropping the
 /// future kills the program.
 async fn run(
+    context: &ZoneContext,
     program: PathBuf,
     input: &[u8],
 ) -> io::Result<(std::process::ExitStatus, Vec<u8>, Vec<u8>)> {
-    let _turn = PROGRAMS.acquire().await;
+    let tenant = context.zone.tenant(&nexus_service_api::Principal::system());
+    let _turn = tenant.scope(PROGRAMS.acquire(1)).await;
     let mut command = Command::new(program);
     command.env_clear().envs([
         ("PATH", "/usr/local/bin:/usr/bin:/bin"),

@@ -1,13 +1,14 @@
 //! The `run` step, which runs a script in a fork of the workflow's directory and merges the fork if
 //! the script succeeds.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_fs::{MergeOptions, Session};
 use nexus_kernel::{Error, Result};
+use nexus_resources::{Capacity, FairSemaphore};
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 
 use super::actions::{Attempt, TEXT_BYTES_MAX};
 use super::step;
@@ -18,7 +19,8 @@ const END_BYTES_MAX: usize = 3_000;
 const TIMED_OUT: i32 = 124;
 
 /// Limits how many commands run at once, across all zones.
-static COMMANDS: Semaphore = Semaphore::const_new(4);
+static COMMANDS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::new(Capacity::slots(4, 4)));
 
 /// Runs the commands of `run` steps.
 #[async_trait]
@@ -57,7 +59,7 @@ impl Attempt<'_> {
             Error::unsupported("this node has no sandbox, so it cannot perform `run` steps")
         })?;
         let script = script(&run.script, self.pairs(&run.env)?);
-        let _turn = COMMANDS.acquire().await;
+        let _turn = self.files.tenant().scope(COMMANDS.acquire(1)).await;
         let ran = sandbox.run(&self.files, directory, script, timeout).await?;
         self.check(&ran, timeout)?;
         let [(stdout, more), (stderr, more_errors)] =
