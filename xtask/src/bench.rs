@@ -28,7 +28,7 @@ pub(crate) fn run(global: Options, arguments: &[String]) -> Result<()> {
         }
         _ => {}
     }
-    cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/door-s3,nexus-node/driver-raft,nexus-node/driver-postgres")?;
+    cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/s3-gateway,nexus-node/driver-raft,nexus-node/driver-postgres")?;
     let group = arguments.first().filter(|first| !first.starts_with('-'));
     if group.is_none_or(|group| group.contains("knowledge")) {
         crate::setup::models()?;
@@ -73,5 +73,5 @@ fn build_unless_given(cargo: Cargo, programs: &[&str], options: &[String]) -> Re
     if programs.iter().copied().all(has) || has("--help") || has("-h") {
         return Ok(());
     }
-    cargo.run("build --release -p nexus-node -p nexus-cli --features nexus-node/door-s3,nexus-node/driver-raft,nexus-node/driver-postgres")
+    cargo.run("build --release -p nexus-node -p nexus-cli --features nexus-node/s3-gateway,nexus-node/driver-raft,nexus-node/driver-postgres")
 }

@@ -43,7 +43,7 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
             // Link-time optimisation takes too long for other release builds.
             let lto = "--config profile.release.lto='thin'";
             cargo.run(&format!(
-                "build --release -p nexus-node -p nexus-cli --features nexus-node/door-s3,{features} {lto}"
+                "build --release -p nexus-node -p nexus-cli --features nexus-node/s3-gateway,{features} {lto}"
             ))?;
             root().join("target/release")
         }

@@ -16,6 +16,7 @@ use nexus_store_api::{AccessTokens, ExternalStore, OpenExternal};
 const CREDENTIALS: &str = "credentials=";
 
 /// Opens one kind of store.
+#[derive(Clone, Copy)]
 pub struct Opener {
     /// The scheme of its URLs.
     pub scheme: &'static str,
@@ -49,7 +50,7 @@ type Opening = BoxFuture<'static, Result<Arc<dyn ExternalStore>>>;
 /// Opens external stores whose URL starts with one of the `allowed` prefixes.
 pub(crate) struct AttachedStores {
     pub(crate) allowed: Vec<String>,
-    pub(crate) openers: &'static [Opener],
+    pub(crate) openers: Vec<Opener>,
     /// A weak reference avoids a cycle, because the vault holds the zone and the zone holds this
     /// value.
     pub(crate) vault: Weak<Vault>,
@@ -62,7 +63,7 @@ pub(crate) struct AttachedStores {
 
 impl AttachedStores {
     /// Validates a URL. Returns the URL for the driver, its credential or account, and its opener.
-    fn find<'a>(&self, address: &'a str) -> Result<(StoreUri, Option<&'a str>, &'static Opener)> {
+    fn find<'a>(&self, address: &'a str) -> Result<(StoreUri, Option<&'a str>, &Opener)> {
         let of_a_bucket = address
             .split_once('?')
             .filter(|_| !address.starts_with("file:"));

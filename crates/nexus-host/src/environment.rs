@@ -46,7 +46,7 @@ pub struct Environment {
     /// The URL prefixes of the stores that may be attached or used for backups.
     pub mountable: Vec<String>,
     /// The kinds of stores that this build can attach.
-    pub openers: &'static [Opener],
+    pub openers: Vec<Opener>,
     /// The applications with which people connect their accounts for attached stores.
     pub oauth_apps: OAuthApps,
     /// The services that are the same in every zone. Each zone adds its own.
@@ -69,7 +69,7 @@ impl Environment {
     pub(crate) fn isolated(&self) -> Self {
         let mut isolated = self.clone();
         (isolated.masters, isolated.provider) = (MasterKeys::default(), None);
-        (isolated.mountable, isolated.openers) = (Vec::new(), &[]);
+        (isolated.mountable, isolated.openers) = (Vec::new(), Vec::new());
         isolated.oauth_apps.apps.clear();
         (isolated.storage.records, isolated.backups.own_bucket) = (None, None);
         if let Some(knowledge) = &mut isolated.knowledge {

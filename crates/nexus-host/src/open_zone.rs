@@ -323,7 +323,7 @@ fn attached_stores(
 ) -> AttachedStores {
     AttachedStores {
         allowed: environment.mountable.clone(),
-        openers: environment.openers,
+        openers: environment.openers.clone(),
         vault: Arc::downgrade(vault),
         accounts: Arc::downgrade(accounts),
         provider_http: Arc::clone(&environment.oauth_apps.http),

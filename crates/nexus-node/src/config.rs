@@ -47,6 +47,8 @@ use values::either;
 #[derive(Clone, Debug, nexus_macros::SendSync)]
 #[non_exhaustive]
 pub struct Config {
+    /// The drivers that the stores' URLs may name.
+    pub drivers: crate::Registry,
     /// The data folder. All data is stored there unless a store's URI names another location.
     pub data: PathBuf,
     /// The address and port to listen on.
@@ -277,10 +279,12 @@ impl Config {
             tls,
             sandboxes: SandboxConfig::read(raw)?,
             is_one_of_many: false,
-            requires_cluster: raw.read(&set::CLUSTER_REQUIRED, values::boolean)?,
+            drivers: raw.drivers.clone(),
+            requires_cluster: raw.read(&set::CLUSTER_REQUIRED, values::boolean)?
+                || raw.read(&set::METASTORE, values::is_raft)?,
             member: MemberConfig::read(raw)?,
             stores: StoreConfig {
-                metastore: raw.read(&set::METASTORE, str::parse)?,
+                metastore: raw.read(&set::METASTORE, values::metastore)?,
                 objects: raw.read(&set::OBJECT_STORE, str::parse)?,
             },
             objects_from: raw.read(&set::OBJECT_STORE_FROM, values::maybe_store)?,

@@ -1,18 +1,12 @@
-//! Lists the drivers in this build, and opens the stores that a configuration names.
-//!
-//! To add a driver, add a feature in `Cargo.toml`, an entry in [`KNOWN`], a match arm in
-//! [`StoreOpener`], and a module beside `redb` that opens the store.
+//! Checks and opens the stores that a configuration names, with the drivers of its registry.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use nexus_driver_memory::{
-    MemoryCacheStore, MemoryMetastore, MemoryObjectStore, MemoryRouter, NoCacheStore,
-};
+use nexus_driver_memory::MemoryRouter;
 use nexus_fs::Stores;
-use nexus_host::{OpenStores, Opener, SharedRecords, SharedZones};
+use nexus_host::{OpenStores, SharedRecords, SharedZones};
 use nexus_kernel::{Error, Metastore, ObjectStore, Result, VfsRouter};
-use nexus_platform::catalog::{Catalog, StoreRole, Support};
 use nexus_platform::data_folder::{DataFolder, check_not_sqlite, claim_for_sqlite};
 use nexus_platform::guards;
 use nexus_platform::managed::Opened;
@@ -21,6 +15,7 @@ use nexus_store_api::{CacheStore, DerivedStore, Managed, RecordStore};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ProviderConfig, StoreUri};
+use crate::registry::{Location, ObjectDriver};
 use crate::runtime::open_in_place;
 
 pub(crate) mod accounts;
@@ -30,6 +25,7 @@ mod azure;
 #[cfg_attr(not(feature = "bucket"), path = "drivers/no_bucket.rs")]
 pub(crate) mod bucket;
 pub(crate) mod buffers;
+mod built_in;
 #[cfg_attr(not(feature = "driver-postgres"), path = "drivers/no_database.rs")]
 mod database;
 #[cfg(feature = "driver-folder")]
@@ -68,9 +64,6 @@ mod sql;
 pub(crate) mod traces;
 pub(crate) mod zones;
 
-/// The memory limit of the in-memory cache store.
-const CACHE_BYTES_MAX: usize = 16 << 20;
-
 macro_rules! features {
     ($($name:literal)*) => {
         /// Every Cargo feature of the node, and whether this build enables it.
@@ -81,96 +74,10 @@ macro_rules! features {
 features! {
     "door-fuse" "door-s3" "driver-azure" "driver-endpoint" "driver-folder" "driver-gcs" "driver-gdrive" "driver-kafka" "driver-local"
     "driver-models" "driver-nats" "driver-oidc" "driver-onnx" "driver-opendal" "driver-otlp" "driver-postgres" "driver-raft"
-    "driver-redb" "driver-redis" "driver-s3" "driver-sqlite" "driver-wasm" "bucket"
-}
-
-macro_rules! feature {
-    ($name:literal) => {
-        match cfg!(feature = $name) {
-            true => Support::Built,
-            false => Support::Needs($name),
-        }
-    };
+    "driver-redb" "driver-redis" "driver-s3" "driver-sqlite" "driver-wasm" "bucket" "fuse" "s3-gateway"
 }
 
 const POSTGRES: &[&str] = &["postgresql", "postgres"];
-const REDIS: &[&str] = &[
-    "redis",
-    "rediss",
-    "redis-cluster",
-    "rediss-cluster",
-    "redis-sentinel",
-    "rediss-sentinel",
-];
-
-const KNOWN: Catalog = {
-    use StoreRole::{Cache, Metastore, Objects, Records};
-    Catalog(&[
-        (&["memory"], &[Metastore, Objects, Cache], Support::Built),
-        (&["none"], &[Records, Cache], Support::Built),
-        (&["redb"], &[Metastore], feature!("driver-redb")),
-        (&["local"], &[Objects], feature!("driver-local")),
-        (&["s3"], &[Objects], feature!("driver-s3")),
-        (&["az"], &[Objects], feature!("driver-azure")),
-        (&["gs"], &[Objects], feature!("driver-gcs")),
-        (
-            &["sqlite"],
-            &[Metastore, Records, Cache],
-            feature!("driver-sqlite"),
-        ),
-        (
-            POSTGRES,
-            &[Metastore, Objects, Records, Cache],
-            feature!("driver-postgres"),
-        ),
-        (REDIS, &[Cache], feature!("driver-redis")),
-    ])
-};
-
-/// The kinds of external store that can be attached. Their files keep their native layout.
-pub(crate) const MOUNTABLE: &[Opener] = &[
-    #[cfg(feature = "driver-folder")]
-    Opener {
-        scheme: "file",
-        check: |_| Ok(()),
-        open: |uri, _, _| Box::pin(folder::open_folder(uri)),
-    },
-    #[cfg(feature = "driver-s3")]
-    Opener {
-        scheme: "s3",
-        check: |uri| s3::config(uri).map(drop),
-        open: |uri, writable, access| Box::pin(s3::open_bucket(uri, writable, access.secret)),
-    },
-    #[cfg(feature = "driver-gcs")]
-    Opener {
-        scheme: "gs",
-        check: |uri| gcs::config(uri).map(drop),
-        open: |uri, writable, access| Box::pin(gcs::open_bucket(uri, writable, access.secret)),
-    },
-    #[cfg(feature = "driver-gdrive")]
-    Opener {
-        scheme: "gdrive",
-        check: |uri| gdrive::config(uri).map(drop),
-        open: |uri, _, access| Box::pin(gdrive::open(uri, access)),
-    },
-    #[cfg(feature = "driver-azure")]
-    Opener {
-        scheme: "az",
-        check: |uri| azure::config(uri).map(drop),
-        open: |uri, writable, access| Box::pin(azure::open_container(uri, writable, access.secret)),
-    },
-    #[cfg(feature = "driver-opendal")]
-    opendal::opener("onedrive"),
-    #[cfg(feature = "driver-opendal")]
-    opendal::opener("dropbox"),
-    #[cfg(feature = "driver-opendal")]
-    opendal::opener("webdav"),
-    #[cfg(feature = "driver-opendal")]
-    opendal::opener("webdavs"),
-    #[cfg(feature = "driver-opendal")]
-    opendal::opener("sftp"),
-];
-
 pub(crate) fn clock() -> Arc<dyn Clock> {
     Arc::new(SystemClock)
 }
@@ -223,33 +130,40 @@ pub(crate) fn derived_store(
 /// `InvalidArgument` for a malformed URI.
 pub(crate) fn check(config: &Config) -> Result<()> {
     config.check_member(is_database(&config.stores.metastore))?;
-    let stores = &config.stores;
+    let (stores, drivers) = (&config.stores, &config.drivers.0);
     if stores.metastore.scheme() == "raft" {
         return Err(Error::unsupported(
-            "a cluster is not configured through `metastore`; remove that setting and run \
-             `nexus-node cluster init`",
+            "a cluster has no URL; set `metastore` to raft, without a colon, and run `nexus-node cluster init`",
         ));
     }
-    KNOWN.check(&stores.metastore, StoreRole::Metastore)?;
+    drivers.metastores.check(&stores.metastore)?;
     check_database(config)?;
     check_read_only(config)?;
-    KNOWN.check(&record_store(config), StoreRole::Records)?;
-    KNOWN.check(&config.cache_store, StoreRole::Cache)?;
+    drivers.records.check(&record_store(config))?;
+    drivers.caches.check(&config.cache_store)?;
     #[cfg(feature = "driver-redis")]
     redis::check(&config.cache_store)?;
     #[cfg(feature = "driver-sqlite")]
     sql::check(config)?;
     for uri in [&stores.objects].into_iter().chain(&config.objects_from) {
-        KNOWN.check(uri, StoreRole::Objects)?;
+        drivers.objects.check(uri)?;
         let uri = &config.check_encryption(uri)?;
-        if let Some(bucket) = MOUNTABLE
+        if let Some(bucket) = drivers
+            .attached
             .iter()
-            .find(|opener| opener.scheme == uri.scheme())
+            .find(|opener| opener.scheme == uri.scheme() && config.drivers.is_bucket(uri))
         {
             (bucket.check)(uri)?;
         }
     }
-    match config.objects_from {
+    let is_movable = |uri: &StoreUri| {
+        ["local", "memory"].contains(&uri.scheme()) || config.drivers.is_bucket(uri)
+    };
+    match &config.objects_from {
+        // The other zones would look for their contents with the new driver.
+        Some(old) if !is_movable(old) || !is_movable(&stores.objects) => Err(Error::unsupported(
+            "`object_store_from` moves contents only between `local:` and buckets; back the node up and restore it instead",
+        )),
         Some(_) if !cfg!(feature = "bucket") => Err(Error::unsupported(
             "this build cannot move contents between object stores; rebuild it with \
              --features bucket",
@@ -276,7 +190,12 @@ fn check_read_only(config: &Config) -> Result<()> {
 /// Returns the URI of the object store if it is a bucket.
 pub(crate) fn bucket_of(config: &Config) -> Option<&StoreUri> {
     let store = &config.stores.objects;
-    (!["local", "memory"].contains(&store.scheme()) && !is_database(store)).then_some(store)
+    config.drivers.is_bucket(store).then_some(store)
+}
+
+/// Returns whether the contents are in `local:` or a bucket, which repair and sites open by themselves.
+pub(crate) fn has_usual_objects(config: &Config) -> bool {
+    config.stores.objects.scheme() == "local" || bucket_of(config).is_some()
 }
 
 /// Returns the database that holds the SQL tables of all zones, if `record_zones` asks for one.
@@ -397,7 +316,22 @@ pub(crate) struct StoreOpener<'a> {
     pub folder: &'a Path,
 }
 
+impl<'a> From<Location<'a>> for StoreOpener<'a> {
+    fn from(Location { config, folder, .. }: Location<'a>) -> Self {
+        Self { config, folder }
+    }
+}
+
 impl<'a> StoreOpener<'a> {
+    fn at(&self, uri: &'a StoreUri) -> Location<'a> {
+        let &Self { config, folder } = self;
+        Location {
+            uri,
+            folder,
+            config,
+        }
+    }
+
     pub(crate) fn root(config: &'a Config) -> Self {
         let folder = &config.data;
         Self { config, folder }
@@ -443,61 +377,18 @@ impl<'a> StoreOpener<'a> {
             "sqlite" => claim_for_sqlite(self.folder, &self.sqlite_metastore())?,
             _ => check_not_sqlite(self.folder)?,
         }
-        match uri.scheme() {
-            #[cfg(feature = "driver-sqlite")]
-            "sqlite" => {
-                let store = sql::metastore(self)?;
-                Ok((store.clone(), Some(store)))
-            }
-            "memory" => Ok((Arc::new(MemoryMetastore::new()), None)),
-            #[cfg(feature = "driver-redb")]
-            "redb" => {
-                let store = redb::open(self)?;
-                Ok((store.clone(), Some(store)))
-            }
-            _ => Err(KNOWN.missing(uri, StoreRole::Metastore)),
-        }
+        self.config.drivers.0.metastores.get(uri)?(self.at(uri))
     }
 
     pub(crate) fn records(&self) -> Result<Option<Arc<dyn RecordStore>>> {
-        let uri = record_store(self.config);
-        match uri.scheme() {
-            "none" => Ok(None),
-            #[cfg(feature = "driver-sqlite")]
-            "sqlite" => {
-                let file = uri.path_or(&self.folder.join("records.sqlite"));
-                let mut config = nexus_driver_sql::SqliteConfig::new(file);
-                config.reserve_bytes = self.config.disk_reserve_bytes;
-                Ok(Some(Arc::new(nexus_driver_sql::SqlRecordStore::sqlite(
-                    config,
-                ))))
-            }
-            #[cfg(feature = "driver-postgres")]
-            "postgresql" | "postgres" => {
-                let reader = self.config.record_reader.as_ref().map(StoreUri::unmasked);
-                let config = nexus_driver_sql::PostgresConfig::new(uri.unmasked(), reader);
-                let store = nexus_driver_sql::SqlRecordStore::postgres(&config);
-                Ok(Some(Arc::new(store.map_err(|why| why.with("store", uri))?)))
-            }
-            _ => Err(KNOWN.missing(&uri, StoreRole::Records)),
-        }
+        let uri = &record_store(self.config);
+        let open = || self.config.drivers.0.records.get(uri)?(self.at(uri));
+        (uri.scheme() != "none").then(open).transpose()
     }
 
     pub(crate) async fn cache(&self) -> Result<Opened<dyn CacheStore>> {
         let uri = &self.config.cache_store;
-        match uri.scheme() {
-            "memory" => Ok((Arc::new(MemoryCacheStore::new(CACHE_BYTES_MAX)), None)),
-            "none" => Ok((Arc::new(NoCacheStore), None)),
-            #[cfg(feature = "driver-sqlite")]
-            "sqlite" | "postgresql" | "postgres" => sql::cache(self.config).await,
-            #[cfg(feature = "driver-redis")]
-            _ => {
-                let store = redis::open(uri).await?;
-                Ok((store.clone(), Some(store)))
-            }
-            #[cfg(not(feature = "driver-redis"))]
-            _ => Err(KNOWN.missing(uri, StoreRole::Cache)),
-        }
+        self.config.drivers.0.caches.get(uri)?(self.at(uri)).await
     }
 
     /// Opens the object store at `uri`. If it is a bucket, `cache` is the name of the folder for
@@ -509,18 +400,14 @@ impl<'a> StoreOpener<'a> {
     ) -> Result<Opened<dyn ObjectStore>> {
         #[cfg(not(feature = "bucket"))]
         let _ = (cache, self.config.lacks_metadata);
-        match uri.scheme() {
-            "memory" => Ok((Arc::new(MemoryObjectStore::new(clock())), None)),
-            #[cfg(feature = "driver-local")]
-            "local" => {
-                let store = local::open(self, uri)?;
-                Ok((store.clone(), Some(store)))
-            }
+        let drivers = &self.config.drivers.0.objects;
+        match drivers.get(uri)? {
+            ObjectDriver::Local(open) => open(self.at(uri)),
             #[cfg(feature = "bucket")]
             _ if let Some(far) = bucket::connect(self.config, uri, true).await? => {
                 bucket::open(self, uri, far, cache).await
             }
-            _ => Err(KNOWN.missing(uri, StoreRole::Objects)),
+            _ => Err(drivers.missing(uri)),
         }
     }
 }
@@ -566,14 +453,13 @@ fn plugin_engine() -> Result<Option<Arc<dyn PluginEngine>>> {
 }
 
 /// Opens the driver of a bucket. Only [`bucket::connect`], which adds encryption, may call this.
-async fn bare_bucket(uri: &StoreUri, writable: bool) -> Result<Option<Arc<dyn ObjectStore>>> {
-    match (uri.scheme(), writable) {
-        #[cfg(feature = "driver-s3")]
-        ("s3", _) => Ok(Some(Arc::new(s3::open(uri, writable).await?))),
-        #[cfg(feature = "driver-azure")]
-        ("az", _) => Ok(Some(Arc::new(azure::open(uri, writable).await?))),
-        #[cfg(feature = "driver-gcs")]
-        ("gs", _) => Ok(Some(Arc::new(gcs::open(uri, writable).await?))),
+async fn bare_bucket(
+    config: &Config,
+    uri: &StoreUri,
+    writable: bool,
+) -> Result<Option<Arc<dyn ObjectStore>>> {
+    match config.drivers.0.objects.get(uri) {
+        Ok(ObjectDriver::Bucket(connect)) => connect(uri.clone(), writable).await.map(Some),
         _ => Ok(None),
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
         indexes_at_start: config.search.at_start,
         automation,
         mountable: config.mountable.clone(),
-        openers: drivers::MOUNTABLE,
+        openers: config.drivers.0.attached.clone(),
         oauth_apps: drivers::accounts::oauth_apps(config)?,
         services,
         system_files: Arc::new(system_files::of(config, entropy.id())),

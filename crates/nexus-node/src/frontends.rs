@@ -1,15 +1,15 @@
 //! Selects the optional front ends of this build: the FUSE mount and the S3 gateway.
 
-#[cfg_attr(not(feature = "door-fuse"), path = "frontends/no_fuse.rs")]
+#[cfg_attr(not(feature = "fuse"), path = "frontends/no_fuse.rs")]
 mod fuse;
 
 pub(crate) use fuse::{Mount, mount};
 
 /// Adds the S3 gateway to the services of all zones.
-#[cfg(feature = "door-s3")]
+#[cfg(feature = "s3-gateway")]
 pub(crate) fn add_s3(services: &mut nexus_server::Services) {
     services.s3 = Some(nexus_s3::respond);
 }
 
-#[cfg(not(feature = "door-s3"))]
+#[cfg(not(feature = "s3-gateway"))]
 pub(crate) fn add_s3(_: &mut nexus_server::Services) {}

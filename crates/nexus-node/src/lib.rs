@@ -21,8 +21,10 @@ mod environment;
 mod frontends;
 mod node;
 mod offline;
+mod parser;
 mod probe;
 mod program;
+mod registry;
 mod runtime;
 mod sandboxes;
 mod system_files;
@@ -34,13 +36,18 @@ pub use config::{
     Config, ContentConfig, HandleConfig, KeySource, MemberConfig, MemoryConfig, MountConfig,
     ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig, TlsConfig,
 };
+pub use nexus_host::{Access, Opener};
 pub use nexus_platform::data_folder::DataFolder;
 pub use nexus_platform::logging::{LogConfig, LogFormat, SpanLayer};
+pub use nexus_platform::managed::Opened;
 pub use nexus_platform::probe::Probed;
 pub use nexus_platform::store_uri::StoreUri;
 pub use node::{MountedZone, Node, RunningNode};
 pub use offline::{ImportConfig, RestoreConfig, Restored};
+pub use parser::become_parser;
 pub use probe::Probe;
+pub use program::run_program_with;
+pub use registry::{Location, Registry};
 pub use traces::Traces;
 #[doc(hidden)]
 pub use {

@@ -367,8 +367,8 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
         (node.serving, node.fingerprint) = (Some(started.serving), started.fingerprint);
         node.admin_key = started.admin_key;
     } else if config.requires_cluster {
-        let message = "`cluster.required` is set but this data folder does not belong to a cluster \
-             member; run `nexus-node cluster join` first";
+        let message = "`cluster.required` is set, or `metastore` is raft, but this data folder does not belong to a \
+             cluster member; run `nexus-node cluster join` first, or `cluster init` on the first node";
         return Err(Error::invalid(message).with("folder", config.data.display()));
     } else {
         data.map_or(Ok(()), member::check_not_wiped)?;

@@ -13,13 +13,12 @@ use rustix::fs::Mode;
 use rustix::process::umask;
 
 use crate::runtime::runtime;
-use crate::{Config, ImportConfig, MountConfig, Node, Probed, RawConfig};
+use crate::{Config, ImportConfig, MountConfig, Node, Probed, RawConfig, Registry, become_parser};
 use cli::{Cli, Command, ConfigCommand, ImportZone};
 pub use cli::{command_line, setting_flags};
 
 mod cli;
 mod importing;
-mod parsing;
 mod repairing;
 mod restoring;
 mod welcome;
@@ -34,13 +33,21 @@ pub fn run_program() -> ExitCode {
 
 /// Works like [`run_program`], with the text that `--version` prints.
 pub fn run_program_with_version(version: &'static str) -> ExitCode {
-    if let Some(ended) = parsing::if_asked() {
+    run_program_with(version, Registry::default())
+}
+
+/// Runs the whole `nexus-node` program with these drivers. Call it from `main`, outside any runtime.
+pub fn run_program_with(version: &'static str, drivers: Registry) -> ExitCode {
+    if let Some(ended) = become_parser() {
         return ended;
     }
     // Make every file that a driver creates accessible only to its owner.
     umask(Mode::RWXG | Mode::RWXO);
     let matches = command_line().version(version).get_matches();
-    match run(Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())) {
+    match run(
+        Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()),
+        drivers,
+    ) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::debug!(?error, "failed");
@@ -51,8 +58,9 @@ pub fn run_program_with_version(version: &'static str) -> ExitCode {
     }
 }
 
-fn run(cli: Cli) -> Result<()> {
-    let raw = RawConfig::load(cli.sources()?)?;
+fn run(cli: Cli, drivers: Registry) -> Result<()> {
+    let mut raw = RawConfig::load(cli.sources()?)?;
+    raw.drivers = drivers;
     match cli.command {
         None => serve(&raw),
         Some(Command::Cluster { command }) => {

@@ -71,7 +71,12 @@ fn own_places(config: &Config) -> Vec<PathBuf> {
                 file.as_mut_os_string().push(ending);
                 file
             })),
-            _ => {}
+            // The URL of a registered driver may name a path too.
+            _ => places.extend(
+                (!store.rest().starts_with("//") || store.rest().starts_with("///"))
+                    .then_some(path)
+                    .filter(|it| *it != config.data && it.exists()),
+            ),
         }
     }
     let of_provider = config.provider.iter().flat_map(|it| &it.client_secret);

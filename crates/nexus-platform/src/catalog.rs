@@ -18,6 +18,35 @@ pub enum StoreRole {
     Cache,
 }
 
+impl StoreRole {
+    /// Explains why there is no driver for `uri` in this role, and lists the schemes that there are.
+    #[must_use]
+    pub fn missing(self, uri: &StoreUri, support: Option<Support>, available: &[&str]) -> Error {
+        let error = match support {
+            Some(Support::Needs(feature)) => Error::unsupported(format!(
+                "this build does not include the driver for this store; rebuild it with \
+                 --features {feature}"
+            )),
+            Some(_) => Error::unsupported(
+                "this version has no driver for this store; choose one of the available \
+                 schemes",
+            ),
+            None => Error::invalid(
+                "no driver with this scheme can be used for this setting; choose one of the \
+                 available schemes",
+            ),
+        };
+        let setting = match self {
+            StoreRole::Metastore => "metastore",
+            StoreRole::Objects => "object_store",
+            StoreRole::Records => "record_store",
+            StoreRole::Cache => "cache_store",
+        };
+        let error = error.with("store", uri).with("as", setting);
+        error.with("available", available.join(", "))
+    }
+}
+
 #[doc(hidden)]
 pub use StoreRole as Pillar;
 
@@ -34,7 +63,7 @@ pub enum Support {
 /// build.
 pub type Known = (&'static [&'static str], &'static [StoreRole], Support);
 
-/// All drivers that a setting may name.
+/// A fixed list of drivers, for programs that were written before the node had a registry.
 pub struct Catalog(pub &'static [Known]);
 
 impl Catalog {
@@ -48,30 +77,9 @@ impl Catalog {
 
     /// Explains why there is no driver for `uri`, and lists the schemes that this build offers instead.
     pub fn missing(&self, uri: &StoreUri, role: StoreRole) -> Error {
-        let error = match self.support(uri, role) {
-            Some(Support::Needs(feature)) => Error::unsupported(format!(
-                "this build does not include the driver for this store; rebuild it with \
-                 --features {feature}"
-            )),
-            Some(_) => Error::unsupported(
-                "this version has no driver for this store; choose one of the available \
-                 schemes",
-            ),
-            None => Error::invalid(
-                "no driver with this scheme can be used for this setting; choose one of the \
-                 available schemes",
-            ),
-        };
-        let setting = match role {
-            StoreRole::Metastore => "metastore",
-            StoreRole::Objects => "object_store",
-            StoreRole::Records => "record_store",
-            StoreRole::Cache => "cache_store",
-        };
         let built = self.of(role).filter(|known| known.2 == Support::Built);
         let available: Vec<_> = built.flat_map(|known| known.0).copied().collect();
-        let error = error.with("store", uri).with("as", setting);
-        error.with("available", available.join(", "))
+        role.missing(uri, self.support(uri, role), &available)
     }
 
     fn of(&self, role: StoreRole) -> impl Iterator<Item = &Known> {

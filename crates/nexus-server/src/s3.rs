@@ -52,7 +52,7 @@ pub(crate) async fn respond(zone: Extension<Shared>, request: Request) -> Respon
 async fn serve(shared: &Shared, request: Request) -> Response {
     let Some(gateway) = shared.services.s3 else {
         return Protocol::S3.refuse(Error::unsupported(
-            "this node has no S3 gateway; rebuild it with --features door-s3",
+            "this node has no S3 gateway; rebuild it with --features s3-gateway",
         ));
     };
     let named = s3_request::access_key(&request)

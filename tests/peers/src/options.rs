@@ -37,7 +37,7 @@ pub(crate) struct Options {
     /// Keep JuiceFS's data in MinIO in the rows git and small too, instead of a local folder.
     #[arg(long)]
     pub(crate) juicefs_on_minio: bool,
-    /// The `nexus-node` program. The rows cluster need its feature driver-raft, and the rows s3-* door-s3.
+    /// The `nexus-node` program. The rows cluster need its feature driver-raft, and the rows s3-* s3-gateway.
     #[arg(
         long,
         value_name = "PROGRAM",

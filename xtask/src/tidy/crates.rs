@@ -23,6 +23,7 @@ fn folder(package: &Package) -> Option<Finding> {
         "nexus-peers" => "tests/peers/Cargo.toml".to_owned(),
         "nexus-tenants" => "tests/tenants/Cargo.toml".to_owned(),
         "nexus-features" => "tests/features/Cargo.toml".to_owned(),
+        "nexus-example-node" => "tests/example-node/Cargo.toml".to_owned(),
         name => format!("crates/{name}/Cargo.toml"),
     };
     (package.manifest_path != expected).then(|| {

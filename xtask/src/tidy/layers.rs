@@ -142,7 +142,7 @@ const BELOW_CLI: &[&str] = &[
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | "nexus-bench" | "xtask" => return Ok(None),
-        TEST_S3 | TEST_MODEL | "nexus-features" => return Ok(None),
+        TEST_S3 | TEST_MODEL | "nexus-features" | "nexus-example-node" => return Ok(None),
         KERNEL | MACROS | BUFFERS | COMPRESSION | CONSOLE | TEXT | RANKING => &[],
         "nexus-peers" => &[],
         "nexus-nemesis" | "nexus-tenants" => &["nexus-peers"],

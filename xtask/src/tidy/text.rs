@@ -84,8 +84,8 @@ fn feature_switches(file: &SourceFile) -> Vec<Finding> {
     if may_switch_features(&file.path) {
         return Vec::new();
     }
-    let message = "features are switched in nexus-node's drivers.rs, frontends.rs and cluster.rs and inside driver \
-                   crates only, so that no other crate has builds that nobody tests";
+    let message = "features are switched in nexus-node's drivers.rs, built_in.rs, frontends.rs and cluster.rs and \
+                   inside driver crates only, so that no other crate has builds that nobody tests";
     file.lines()
         .filter(|(_, line)| is_feature_switch(line))
         .map(|(number, _)| Finding::at(&file.path, number, message))
@@ -99,9 +99,14 @@ fn is_feature_switch(line: &str) -> bool {
 
 fn may_switch_features(path: &str) -> bool {
     path.starts_with("crates/nexus-driver-")
-        || ["drivers.rs", "frontends.rs", "cluster.rs"]
-            .iter()
-            .any(|name| path.strip_prefix("crates/nexus-node/src/") == Some(*name))
+        || [
+            "drivers.rs",
+            "drivers/built_in.rs",
+            "frontends.rs",
+            "cluster.rs",
+        ]
+        .iter()
+        .any(|name| path.strip_prefix("crates/nexus-node/src/") == Some(*name))
 }
 
 fn lines_with(file: &SourceFile, words: &[&str], message: impl Fn(&str) -> String) -> Vec<Finding> {

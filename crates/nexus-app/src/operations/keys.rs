@@ -83,7 +83,7 @@ fn delegations(table: &mut Table) {
         let services = call.services()?;
         if services.s3.is_none() {
             return Err(Error::unsupported(
-                "this node has no S3 gateway; rebuild it with --features door-s3",
+                "this node has no S3 gateway; rebuild it with --features s3-gateway",
             ));
         }
         let (people, vault) = (services.people()?, services.vault()?);

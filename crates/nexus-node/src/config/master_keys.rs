@@ -39,7 +39,7 @@ impl Config {
     /// Checks the option `client_encryption`, and returns the URL without it, for the driver.
     pub(crate) fn check_encryption(&self, uri: &StoreUri) -> Result<StoreUri> {
         let message = match uri.split_encryption()? {
-            (_, true) if !["s3", "gs", "az"].contains(&uri.scheme()) => {
+            (_, true) if !self.drivers.is_bucket(uri) => {
                 "only a bucket can have the option client_encryption; remove the option, and \
                  encrypt the disk instead"
             }

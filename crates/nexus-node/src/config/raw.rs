@@ -31,6 +31,7 @@ pub struct RawConfig {
     given: BTreeMap<&'static str, RawValue>,
     /// The configuration file that was read, if any.
     pub(super) file: Option<PathBuf>,
+    pub(crate) drivers: crate::Registry,
 }
 
 #[derive(Clone, Debug)]

@@ -84,6 +84,7 @@ settings! {
     /// The store for names, attributes, history and small file contents: redb:FILE or sqlite:FILE
     /// (in the data folder if FILE is omitted), postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE (needs the build
     /// feature driver-postgres; see also cluster.address) or memory: (lost when the node stops).
+    /// The word local means redb:, and the word raft also sets cluster.required.
     METASTORE: "metastore" = "redb:";
     /// The store for larger file contents: local:FOLDER (in the data folder if FOLDER is omitted),
     /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://ACCOUNT/CONTAINER/PREFIX (each needs its driver

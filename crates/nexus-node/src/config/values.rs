@@ -274,3 +274,17 @@ pub(super) fn budget(text: &str) -> Parsed<Option<u64>> {
         budget => Ok(budget),
     }
 }
+
+/// Reads a URL, or the name of a deployment. The members of a cluster keep their rows in redb too.
+pub(super) fn metastore(text: &str) -> Result<StoreUri, &'static str> {
+    if matches!(text, "local" | "raft") {
+        "redb:"
+    } else {
+        text
+    }
+    .parse()
+}
+
+pub(super) fn is_raft(text: &str) -> Result<bool, &'static str> {
+    Ok(text == "raft")
+}

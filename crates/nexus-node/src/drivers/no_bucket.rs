@@ -44,11 +44,11 @@ pub(super) async fn erase(_: &StoreOpener<'_>) -> Result<()> {
 }
 
 pub(crate) async fn connect(
-    _: &Config,
+    config: &Config,
     uri: &StoreUri,
     writable: bool,
 ) -> Result<Option<Arc<dyn ObjectStore>>> {
-    super::bare_bucket(uri, writable).await
+    super::bare_bucket(config, uri, writable).await
 }
 
 pub(crate) async fn check_data_key(_: &Config) -> Result<()> {

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use nexus_kernel::Result;
-use nexus_platform::catalog::StoreRole;
 
-use super::{Database, Joined, KNOWN};
+use super::{Database, Joined};
 use crate::config::Config;
 
 fn absent<T>(config: &Config) -> Result<T> {
-    Err(KNOWN.missing(&config.stores.metastore, StoreRole::Metastore))
+    Err(config
+        .drivers
+        .0
+        .metastores
+        .missing(&config.stores.metastore))
 }
 
 pub(crate) async fn join(config: &Config, _: &str) -> Result<Option<Joined>> {

@@ -1,9 +1,9 @@
 //! Opens a cache store on a Redis server.
 
-use std::sync::Arc;
-
 use nexus_driver_redis::{RedisCacheStore, RedisConfig};
 use nexus_kernel::Result;
+use nexus_platform::managed::Opened;
+use nexus_store_api::CacheStore;
 
 use crate::config::StoreUri;
 
@@ -12,13 +12,14 @@ fn config(uri: &StoreUri) -> RedisConfig {
 }
 
 pub(super) fn check(uri: &StoreUri) -> Result<()> {
-    match uri.scheme().starts_with("redis") {
+    match super::built_in::REDIS.contains(&uri.scheme()) {
         true => config(uri).check().map_err(|why| why.with("store", uri)),
         false => Ok(()),
     }
 }
 
-pub(super) async fn open(uri: &StoreUri) -> Result<Arc<RedisCacheStore>> {
+pub(super) async fn open(uri: &StoreUri) -> Result<Opened<dyn CacheStore>> {
     let store = RedisCacheStore::open(&config(uri)).await;
-    store.map_err(|why| why.with("store", uri))
+    let store = store.map_err(|why| why.with("store", uri))?;
+    Ok((store.clone(), Some(store)))
 }

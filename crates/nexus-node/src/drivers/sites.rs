@@ -144,8 +144,7 @@ impl SiteGroups for Groups {
     async fn check(&self, zone: &ListedZone) -> Result<()> {
         let shares_bucket =
             DataFolder::is_of_member(&self.config.data) && super::bucket_of(&self.config).is_some();
-        if zone.bucket.is_some() || shares_bucket || self.config.stores.objects.scheme() == "memory"
-        {
+        if zone.bucket.is_some() || shares_bucket || !super::has_usual_objects(&self.config) {
             return Err(Error::unsupported(
                 "a replica keeps the zone's contents on its own disk; use a node whose \
                  `object_store` is local:, or eventual mode",

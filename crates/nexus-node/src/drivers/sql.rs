@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_driver_sql::{SqlCacheStore, SqliteConfig, SqliteMetastore};
+use nexus_driver_sql::{SqlCacheStore, SqlRecordStore, SqliteConfig, SqliteMetastore};
 use nexus_kernel::{Error, Result};
 use nexus_platform::managed::Opened;
 use nexus_store_api::CacheStore;
 
 use super::{StoreOpener, is_database, record_store};
 use crate::config::{Config, StoreUri};
+use crate::registry::Registry;
 
 const CACHE_DEADLINE: Duration = Duration::from_millis(200);
 
@@ -44,7 +45,7 @@ pub(super) fn check(config: &Config) -> Result<()> {
     }
 }
 
-pub(super) fn metastore(from: &StoreOpener<'_>) -> Result<Arc<SqliteMetastore>> {
+fn metastore(from: &StoreOpener<'_>) -> Result<Arc<SqliteMetastore>> {
     let mut config = SqliteConfig::new(from.sqlite_metastore());
     config.reserve_bytes = from.config.disk_reserve_bytes;
     SqliteMetastore::open(&config, from.config.memory.metastore_bytes)
@@ -68,4 +69,17 @@ pub(super) async fn cache(config: &Config) -> Result<Opened<dyn CacheStore>> {
         SqlCacheStore::sqlite(&uri.path_or(&config.data), CACHE_DEADLINE).await
     };
     Ok((store.clone(), Some(store)))
+}
+
+pub(super) fn register(drivers: &mut Registry) -> Result<()> {
+    drivers.metastore("sqlite", |at| {
+        metastore(&at.into()).map(|it| (it.clone() as _, Some(it as _)))
+    })?;
+    drivers.cache_store("sqlite", |at| Box::pin(cache(at.config)))?;
+    drivers.record_store("sqlite", |at| {
+        let mut config = SqliteConfig::new(at.path_or("records.sqlite"));
+        config.reserve_bytes = at.config.disk_reserve_bytes;
+        Ok(Arc::new(SqlRecordStore::sqlite(config)))
+    })?;
+    Ok(())
 }

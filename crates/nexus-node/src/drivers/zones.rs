@@ -14,6 +14,7 @@ use nexus_store_api::{CacheStore, DerivedStore, Metric, RecordStore};
 
 use super::{StoreOpener, bucket};
 use crate::config::Config;
+use crate::registry::ObjectDriver;
 
 /// The bucket cache size during a restore, which reads each blob once and gains nothing from a
 /// larger cache.
@@ -50,7 +51,13 @@ pub(super) fn config_of(root: &Config, id: &str, bucket: Option<&str>) -> Result
     stores.metastore = uri(&format!("{}:", stores.metastore.scheme()))?;
     stores.objects = match bucket {
         Some(bucket) => prefix_of(bucket, id)?,
-        None if stores.objects.scheme() == "memory" => uri("memory:")?,
+        None if matches!(
+            root.drivers.0.objects.get(&stores.objects),
+            Ok(ObjectDriver::Local(_))
+        ) =>
+        {
+            uri(&format!("{}:", stores.objects.scheme()))?
+        }
         None => uri("local:")?,
     };
     // Other zones use the configured record store only through `Storage::records`.

@@ -1,4 +1,4 @@
-//! Replaces the FUSE front end in a build without the feature `door-fuse`. Mounting returns an
+//! Replaces the FUSE front end in a build without the feature `fuse`. Mounting returns an
 //! error.
 
 use std::convert::Infallible;
@@ -22,7 +22,7 @@ pub(crate) async fn mount(
     _: Option<(App, Services)>,
 ) -> Result<Mount> {
     Err(
-        Error::unsupported("this build has no FUSE support; rebuild it with --features door-fuse")
+        Error::unsupported("this build has no FUSE support; rebuild it with --features fuse")
             .with("directory", config.directory.display()),
     )
 }

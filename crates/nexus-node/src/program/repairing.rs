@@ -61,7 +61,7 @@ fn of_new_folder(config: &Config, folder: &Path) -> Result<Config> {
     drivers::check(config)?;
     let stores = &config.stores;
     if stores.metastore.scheme() != "redb"
-        || stores.objects.scheme() == "memory"
+        || !drivers::has_usual_objects(config)
         || config.read_only
     {
         return Err(Error::unsupported(

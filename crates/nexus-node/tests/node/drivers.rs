@@ -75,3 +75,52 @@ async fn only_a_node_in_memory_needs_no_folder() {
         assert_eq!(config.data.exists(), needs_folder, "{scheme}");
     }
 }
+
+#[tokio::test]
+async fn each_kind_of_store_is_opened_by_its_registered_driver() {
+    fn called<T>() -> nexus_kernel::Result<T> {
+        Err(nexus_kernel::Error::unavailable("called"))
+    }
+    let folder = tempfile::tempdir().unwrap();
+    for setting in ["metastore", "object_store", "record_store", "cache_store"] {
+        let mut config = with(setting, "mine://place");
+        (config.data, config.listen) =
+            (folder.path().join(setting), "127.0.0.1:0".parse().unwrap());
+        let drivers = &mut config.drivers;
+        drivers.metastore("mine", |_| called()).unwrap();
+        drivers.object_store("mine", |_| called()).unwrap();
+        drivers.record_store("mine", |_| called()).unwrap();
+        drivers
+            .cache_store("mine", |_| Box::pin(async { called() }))
+            .unwrap();
+        for scheme in ["mine", "s3", "Mine", "a:b", ""] {
+            let refused = drivers.object_store(scheme, |_| called()).unwrap_err();
+            assert!(
+                refused.fact("known").unwrap().ends_with(", mine"),
+                "{refused}"
+            );
+        }
+        assert_eq!(
+            Node::start(config.clone()).await.err().unwrap().message(),
+            "called"
+        );
+        config.cache_store = "mien:".parse().unwrap();
+        assert!(
+            Node::check(&config)
+                .unwrap_err()
+                .to_string()
+                .contains(", mine")
+        );
+    }
+}
+
+#[test]
+fn the_metastore_may_be_named_by_its_deployment() {
+    for (name, is_cluster) in [("local", false), ("raft", true)] {
+        let config = Config::with([("metastore", name)]).unwrap();
+        assert_eq!(
+            (config.stores.metastore.scheme(), config.requires_cluster),
+            ("redb", is_cluster)
+        );
+    }
+}

@@ -27,7 +27,8 @@ pub(crate) async fn connect(
         true => uri.split_zone_folder(),
         false => (uri.clone(), ""),
     };
-    let Some(bucket) = bare_bucket(&config.check_encryption(&prefix)?, writable).await? else {
+    let Some(bucket) = bare_bucket(config, &config.check_encryption(&prefix)?, writable).await?
+    else {
         return Ok(None);
     };
     let located = |error: Error| error.with("store", &prefix);

@@ -7,13 +7,12 @@ use nexus_driver_tiered::{SharedBucket, SharedConfig};
 use nexus_fs::Stores;
 use nexus_host::SharedZone;
 use nexus_kernel::{ObjectStore, Result};
-use nexus_platform::catalog::StoreRole;
 use nexus_platform::managed::Opened;
 use nexus_platform::store_uri::location_of;
 use nexus_service_api::SystemEntropy;
 
 use crate::config::{Config, StoreUri};
-use crate::drivers::{KNOWN, bucket_of, clock};
+use crate::drivers::{bucket_of, clock};
 
 pub(crate) struct SharedContents(Arc<SharedBucket>);
 
@@ -34,7 +33,7 @@ pub(crate) fn shared_contents(config: &Config) -> Option<SharedContents> {
 
 async fn connect(config: Arc<Config>, uri: StoreUri) -> Result<Arc<dyn ObjectStore>> {
     let bucket = super::connect(&config, &uri, true).await?;
-    bucket.ok_or_else(|| KNOWN.missing(&uri, StoreRole::Objects))
+    bucket.ok_or_else(|| config.drivers.0.objects.missing(&uri))
 }
 
 impl SharedContents {

@@ -1,14 +1,16 @@
-//! The hidden mode in which `nexus-node` runs as a resource-limited child process and parses one
+//! The hidden mode in which a node's program runs as a resource-limited child process and parses one
 //! document for its parent node.
 
 use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_knowledge::{
     PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_BYTES_VARIABLE, PARSER_TIME_MAX, run_parser,
 };
 use nexus_platform::confinement::allow_only;
+use nexus_platform::process::find_program;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The parser's resource limits, which tesseract inherits. They forbid writing to files and dumping
@@ -20,7 +22,24 @@ const LIMITS: [(Resource, u64); 4] = [
     (Resource::Core, 0),
 ];
 
-pub(crate) fn if_asked() -> Option<ExitCode> {
+const NODE: &str = "nexus-node";
+
+static IS_OWN_PARSER: AtomicBool = AtomicBool::new(false);
+
+/// Returns the program that parses documents: this one if it can.
+pub(crate) fn program() -> PathBuf {
+    // `/proc/self/exe` refers to the running program even after an upgrade has replaced its file.
+    let own = Some(PathBuf::from("/proc/self/exe"))
+        .filter(|own| IS_OWN_PARSER.load(Ordering::Relaxed) && own.exists());
+    own.or_else(|| find_program(NODE))
+        .unwrap_or_else(|| NODE.into())
+}
+
+/// Parses a document if a node has started this process for that, and returns the exit code. Otherwise returns
+/// `None`. A program that embeds a node calls this first in `main`, and then needs no `nexus-node` executable.
+#[must_use]
+pub fn become_parser() -> Option<ExitCode> {
+    IS_OWN_PARSER.store(true, Ordering::Relaxed);
     let mut arguments = std::env::args_os().skip(1);
     arguments.next().filter(|first| first == PARSE_COMMAND)?;
     // Lower the priority, so that parsing does not slow down writes.

@@ -1,0 +1,176 @@
+//! Registers the drivers of this build.
+
+use std::sync::Arc;
+
+use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
+use nexus_host::Opener;
+use nexus_kernel::Result;
+use nexus_platform::catalog::Support;
+
+use super::{POSTGRES, clock};
+use crate::registry::Registry;
+
+/// The memory limit of the in-memory cache store.
+const CACHE_BYTES_MAX: usize = 16 << 20;
+
+pub(super) const REDIS: &[&str] = &[
+    "redis",
+    "rediss",
+    "redis-cluster",
+    "rediss-cluster",
+    "redis-sentinel",
+    "rediss-sentinel",
+];
+
+macro_rules! feature {
+    ($name:literal) => {
+        match cfg!(feature = $name) {
+            true => Support::Built,
+            false => Support::Needs($name),
+        }
+    };
+}
+
+/// The kinds of external store that can be attached. Their files keep their native layout.
+const ATTACHED: &[Opener] = &[
+    #[cfg(feature = "driver-folder")]
+    Opener {
+        scheme: "file",
+        check: |_| Ok(()),
+        open: |uri, _, _| Box::pin(super::folder::open_folder(uri)),
+    },
+    #[cfg(feature = "driver-s3")]
+    Opener {
+        scheme: "s3",
+        check: |uri| super::s3::config(uri).map(drop),
+        open: |uri, writable, access| {
+            Box::pin(super::s3::open_bucket(uri, writable, access.secret))
+        },
+    },
+    #[cfg(feature = "driver-gcs")]
+    Opener {
+        scheme: "gs",
+        check: |uri| super::gcs::config(uri).map(drop),
+        open: |uri, writable, access| {
+            Box::pin(super::gcs::open_bucket(uri, writable, access.secret))
+        },
+    },
+    #[cfg(feature = "driver-gdrive")]
+    Opener {
+        scheme: "gdrive",
+        check: |uri| super::gdrive::config(uri).map(drop),
+        open: |uri, _, access| Box::pin(super::gdrive::open(uri, access)),
+    },
+    #[cfg(feature = "driver-azure")]
+    Opener {
+        scheme: "az",
+        check: |uri| super::azure::config(uri).map(drop),
+        open: |uri, writable, access| {
+            Box::pin(super::azure::open_container(uri, writable, access.secret))
+        },
+    },
+    #[cfg(feature = "driver-opendal")]
+    super::opendal::opener("onedrive"),
+    #[cfg(feature = "driver-opendal")]
+    super::opendal::opener("dropbox"),
+    #[cfg(feature = "driver-opendal")]
+    super::opendal::opener("webdav"),
+    #[cfg(feature = "driver-opendal")]
+    super::opendal::opener("webdavs"),
+    #[cfg(feature = "driver-opendal")]
+    super::opendal::opener("sftp"),
+];
+
+impl Default for Registry {
+    fn default() -> Self {
+        let mut registry = Self::empty();
+        register(&mut registry).expect("the built-in drivers have different schemes");
+        reserve(&mut registry);
+        registry
+    }
+}
+
+fn register(drivers: &mut Registry) -> Result<()> {
+    drivers.metastore("memory", |_| Ok((Arc::new(MemoryMetastore::new()), None)))?;
+    drivers.object_store("memory", |_| {
+        Ok((Arc::new(MemoryObjectStore::new(clock())), None))
+    })?;
+    drivers.cache_store("memory", |_| {
+        Box::pin(async { Ok((Arc::new(MemoryCacheStore::new(CACHE_BYTES_MAX)) as _, None)) })
+    })?;
+    drivers.cache_store("none", |_| {
+        Box::pin(async { Ok((Arc::new(NoCacheStore) as _, None)) })
+    })?;
+    #[cfg(feature = "driver-redb")]
+    drivers.metastore("redb", |at| {
+        super::redb::open(&at.into()).map(|it| (it.clone() as _, Some(it as _)))
+    })?;
+    #[cfg(feature = "driver-local")]
+    drivers.object_store("local", |at| {
+        super::local::open(&at.into(), at.uri).map(|it| (it.clone() as _, Some(it as _)))
+    })?;
+    #[cfg(feature = "driver-s3")]
+    drivers.bucket("s3", |uri, writable| async move {
+        super::s3::open(&uri, writable).await
+    })?;
+    #[cfg(feature = "driver-azure")]
+    drivers.bucket("az", |uri, writable| async move {
+        super::azure::open(&uri, writable).await
+    })?;
+    #[cfg(feature = "driver-gcs")]
+    drivers.bucket("gs", |uri, writable| async move {
+        super::gcs::open(&uri, writable).await
+    })?;
+    #[cfg(feature = "driver-sqlite")]
+    super::sql::register(drivers)?;
+    #[cfg(feature = "driver-postgres")]
+    for scheme in super::POSTGRES {
+        use nexus_driver_sql::{PostgresConfig, SqlRecordStore};
+
+        drivers.cache_store(scheme, |at| Box::pin(super::sql::cache(at.config)))?;
+        drivers.record_store(scheme, |at| {
+            let reader = at
+                .config
+                .record_reader
+                .as_ref()
+                .map(crate::StoreUri::unmasked);
+            let store = SqlRecordStore::postgres(&PostgresConfig::new(at.uri.unmasked(), reader));
+            Ok(Arc::new(store.map_err(|why| why.with("store", at.uri))?))
+        })?;
+    }
+    #[cfg(feature = "driver-redis")]
+    for scheme in REDIS {
+        drivers.cache_store(scheme, |at| Box::pin(super::redis::open(at.uri)))?;
+    }
+    ATTACHED
+        .iter()
+        .try_for_each(|it| drivers.attached_store(*it))
+}
+
+/// Names the feature of each driver that this build lacks. Zones in PostgreSQL are not opened one by one, so they
+/// have no driver here either.
+fn reserve(registry: &mut Registry) {
+    let drivers = registry.edit();
+    drivers.records.reserve(&["none"], Support::Built);
+    drivers
+        .metastores
+        .reserve(&["redb"], feature!("driver-redb"));
+    drivers
+        .objects
+        .reserve(&["local"], feature!("driver-local"));
+    drivers.objects.reserve(&["s3"], feature!("driver-s3"));
+    drivers.objects.reserve(&["az"], feature!("driver-azure"));
+    drivers.objects.reserve(&["gs"], feature!("driver-gcs"));
+    drivers
+        .objects
+        .reserve(POSTGRES, feature!("driver-postgres"));
+    for (schemes, support) in [
+        (&["sqlite"][..], feature!("driver-sqlite")),
+        (POSTGRES, feature!("driver-postgres")),
+    ] {
+        drivers.metastores.reserve(schemes, support);
+        drivers.records.reserve(schemes, support);
+        drivers.caches.reserve(schemes, support);
+    }
+    drivers.caches.reserve(REDIS, feature!("driver-redis"));
+}
