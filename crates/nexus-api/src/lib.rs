@@ -10,6 +10,8 @@
 mod accounts;
 mod activity;
 mod audit;
+#[doc(hidden)]
+pub mod backoff;
 mod backups;
 mod changes;
 mod cluster;

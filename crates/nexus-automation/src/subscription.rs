@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use nexus_fs::{Feed, FeedPosition, FeedQuery, FeedStart, Session};
 use nexus_kernel::{Error, Result, Revision};
+use nexus_service_api::helpers::Backoff;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -174,7 +175,7 @@ impl Tasks {
         let control = Arc::<TaskControl>::default();
         let (own, subscription) = (Arc::clone(&control), name.to_owned());
         let handle = AbortOnDropHandle::new(tokio::spawn(async move {
-            let mut next_pause = None;
+            let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
             while !own.stop.is_cancelled() {
                 let begun = Instant::now();
                 let Err(error) = work(Arc::clone(&own)).await else {
@@ -184,14 +185,13 @@ impl Tasks {
                 // A task that starts and then fails immediately, for example on a full disk, has
                 // not recovered.
                 let had_recovered = before.is_none() && begun.elapsed() >= RECOVERED_AFTER;
-                let pause = next_pause.filter(|_| !had_recovered).unwrap_or_else(|| {
+                if had_recovered || backoff.failures() == 0 {
                     tracing::warn!(%error, subscription, "cannot send events; retrying");
-                    PAUSE_MIN
-                });
+                    backoff.reset();
+                }
                 own.stop
-                    .run_until_cancelled(tokio::time::sleep(pause))
+                    .run_until_cancelled(tokio::time::sleep(backoff.failed()))
                     .await;
-                next_pause = Some((pause * 2).min(PAUSE_MAX));
             }
         }));
         self.0

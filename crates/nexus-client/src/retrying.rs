@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use nexus_api::backoff::Backoff;
 use nexus_api::{CALL_HEADER, MEMBER_HEADER, Operation, Retry, Whoami};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use tokio::time::{Instant, sleep, timeout};
@@ -76,7 +77,7 @@ impl Client {
         let name = (retry == Retry::WithKey).then(|| self.calls.next_call_id());
         let client = self.clone().set_header(CALL_HEADER, name.as_deref());
         let (mut tries, mut until, mut is_in_doubt) = (0, None, false);
-        let (mut pause, mut patience) = (FIRST_PAUSE, RATE_WAIT);
+        let (mut backoff, mut patience) = (Backoff::new(FIRST_PAUSE, PAUSE_MAX), RATE_WAIT);
         loop {
             let error = match call(client.clone()).await {
                 // A wait for replication has used up its time, which another attempt would exceed.
@@ -106,7 +107,7 @@ impl Client {
             let until = *until.get_or_insert_with(|| Instant::now() + LEADER_WAIT);
             if !is_safe
                 || tries == TRIES_MAX
-                || !Box::pin(self.wait_for_cluster(until, &mut pause)).await
+                || !Box::pin(self.wait_for_cluster(until, &mut backoff)).await
             {
                 return Err(if is_in_doubt {
                     error.outcome_unknown()
@@ -132,16 +133,13 @@ impl Client {
 
     /// Waits until the cluster serves requests again. Returns false immediately for a standalone
     /// node, which would apply a retried change twice.
-    async fn wait_for_cluster(&self, until: Instant, pause: &mut Duration) -> bool {
+    async fn wait_for_cluster(&self, until: Instant, backoff: &mut Backoff) -> bool {
         let until = until.min(self.credentials.deadline.unwrap_or(until));
         let (client, mut losses) = (self.unrouted(), 0);
         while Instant::now() < until {
             // The jitter keeps the clients of a failed leader from all reconnecting at once.
-            sleep(
-                pause.mul_f64(random().map_or(1.0, |number| 0.5 + f64::from(number as u8) / 256.0)),
-            )
-            .await;
-            *pause = PAUSE_MAX.min(2 * *pause);
+            let jitter = random().map_or(1.0, |number| 0.5 + f64::from(number as u8) / 256.0);
+            sleep(backoff.failed().mul_f64(jitter)).await;
             let failure =
                 match timeout(PROBE_TIMEOUT, client.send(&Whoami::ROW, Bytes::new())).await {
                     Ok(Ok(answer)) => return answer.metadata().contains_key(MEMBER_HEADER),

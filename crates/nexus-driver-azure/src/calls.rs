@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nexus_service_api::helpers::Backoff;
 use nexus_store_api::Attempts;
 use rand::Rng;
 use tokio::time::{Instant, sleep};
@@ -44,7 +45,7 @@ impl Retrier {
         F: Future<Output = azure_core::Result<T>>,
     {
         let mut attempts = Attempts::new(self.deadline, silence);
-        let mut pause_max = self.first_pause;
+        let mut backoff = Backoff::new(self.first_pause, PAUSE_MAX);
         loop {
             // The future is boxed because the SDK's futures are large.
             let failure = match attempts.run(Box::pin(call())).await {
@@ -53,14 +54,16 @@ impl Retrier {
                 None => RequestError::silence(),
             };
             let asked_for = Duration::from_secs(failure.retry_after.unwrap_or_default());
-            let pause = pause_max.mul_f64(rand::rng().random()).max(asked_for);
+            let pause = backoff
+                .failed()
+                .mul_f64(rand::rng().random())
+                .max(asked_for);
             if failure.reason != FailureReason::Transient
                 || Instant::now() + pause >= attempts.until()
             {
                 return Err(failure);
             }
             sleep(pause).await;
-            pause_max = (pause_max * 2).min(PAUSE_MAX);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use nexus_kernel::{Kind, Outcome, Result};
-use nexus_service_api::helpers::none_if;
+use nexus_service_api::helpers::{Backoff, none_if};
 use nexus_service_api::{HttpAnswer, HttpClient, HttpRequest};
 use nexus_store_api::AccessTokens;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -31,7 +31,7 @@ pub(crate) const ALL_DRIVES: (&str, &str) = ("supportsAllDrives", "true");
 pub(crate) struct Api {
     pub http: Arc<dyn HttpClient>,
     pub tokens: Arc<dyn AccessTokens>,
-    pub retry_pause: Duration,
+    pub backoff: Backoff,
 }
 
 #[derive(Default, Deserialize)]
@@ -106,7 +106,7 @@ impl Api {
     pub(crate) async fn send(&self, request: HttpRequest) -> Result<HttpAnswer> {
         let (began, mut retries, mut may_be_applied) = (Instant::now(), 0, false);
         loop {
-            let mut pause = self.retry_pause * 2_u32.pow(retries);
+            let mut pause = self.backoff.after(retries + 1);
             let failure = match self.attempt(&request).await {
                 Ok(answer) if answer.status < 400 => return Ok(answer),
                 Ok(answer) => {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_service_api::HttpClient;
+use nexus_service_api::helpers::Backoff;
 use nexus_store_api::{
     AccessTokens, Changed, Condition, ExternalBlob, ExternalCapabilities, ExternalObject,
     ExternalStore, KEY_BYTES_MAX, ListRequest, Listing, check_key,
@@ -47,7 +48,7 @@ impl DriveStore {
         let api = Api {
             http,
             tokens,
-            retry_pause: config.retry_pause,
+            backoff: Backoff::new(config.retry_pause, std::time::Duration::MAX),
         };
         let catalog = Arc::new(
             open_catalog(api, &config)

@@ -40,7 +40,7 @@ impl Reader {
 
     /// Forgets the failed exports that have rested, and returns the prefixes of their folders.
     pub(crate) fn take_due(&self) -> Vec<String> {
-        let rest = self.catalog.api.retry_pause * EXPORT_PAUSES;
+        let rest = self.catalog.api.backoff.after(1) * EXPORT_PAUSES;
         let mut failed = self.failed_exports.lock();
         let due = failed.extract_if(|_, (at, _)| at.elapsed() >= rest);
         due.map(|((key, _), _)| key.trim_end_matches(|it| it != '/').to_owned())

@@ -53,7 +53,7 @@ pub(crate) async fn list(api: &Api, file: &File) -> Result<Vec<Revision>> {
         if token.is_empty() && revisions.iter().any(|it| it.id == file.head_revision_id) {
             return Ok(revisions);
         }
-        tokio::time::sleep(api.retry_pause * 2_u32.pow(retries)).await;
+        tokio::time::sleep(api.backoff.after(retries + 1)).await;
     }
     Err(error::malformed())
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use nexus_service_api::helpers::Backoff;
 use nexus_service_api::{Clock, SystemClock};
 use parking_lot::Mutex;
 use reqwest::StatusCode;
@@ -10,8 +11,7 @@ use tokio::time::Instant;
 
 /// The pause after a 429 response without `Retry-After`. It doubles with each further such
 /// response.
-const BACKOFF: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 /// The cap on `Retry-After`, so that a wrong header cannot disable a model until the next restart.
 const PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 
@@ -22,7 +22,7 @@ pub(crate) struct RateLimit(Mutex<State>);
 #[derive(Default)]
 struct State {
     paused_until: Option<Instant>,
-    backoff: Duration,
+    refusals: u32,
 }
 
 impl RateLimit {
@@ -37,8 +37,8 @@ impl RateLimit {
         let mut state = self.0.lock();
         let pause = match (status, retry_after(headers)) {
             (StatusCode::TOO_MANY_REQUESTS, None) => {
-                state.backoff = (state.backoff * 2).clamp(BACKOFF, BACKOFF_MAX);
-                state.backoff
+                state.refusals = state.refusals.saturating_add(1);
+                BACKOFF.after(state.refusals)
             }
             (status, Some(pause))
                 if status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error() =>
@@ -46,7 +46,7 @@ impl RateLimit {
                 pause
             }
             _ => {
-                state.backoff = Duration::ZERO;
+                state.refusals = 0;
                 return false;
             }
         };
@@ -122,9 +122,9 @@ mod tests {
         let limit = RateLimit::default();
         for seconds in [1, 2, 4, 8, 16, 32, 60, 60] {
             assert!(limit.record(StatusCode::TOO_MANY_REQUESTS, &HeaderMap::new()));
-            assert_eq!(limit.0.lock().backoff.as_secs(), seconds);
+            assert_eq!(BACKOFF.after(limit.0.lock().refusals).as_secs(), seconds);
         }
         assert!(!limit.record(StatusCode::OK, &HeaderMap::new()));
-        assert_eq!(limit.0.lock().backoff, Duration::ZERO);
+        assert_eq!(limit.0.lock().refusals, 0);
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use aws_sdk_s3::config::http::HttpResponse;
 use aws_sdk_s3::error::{DisplayErrorContext, ProvideErrorMetadata, SdkError};
 use nexus_service_api::Entropy;
+use nexus_service_api::helpers::Backoff;
 use nexus_store_api::Attempts;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -77,7 +78,7 @@ impl Retrier {
         // Each attempt gets a third of the deadline, so that a lost request can be retried twice.
         let mut attempts = Attempts::new(self.deadline, self.deadline / 3);
         let mut maybe_done = false;
-        let mut longest = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         let mut renewable = Some(self.credentials.last_loaded());
         loop {
             let mut failure = match attempts.run(Box::pin(send())).await {
@@ -99,13 +100,12 @@ impl Retrier {
                 continue;
             }
             let pause = self
-                .up_to(longest)
+                .up_to(backoff.failed())
                 .max(failure.retry_after.unwrap_or_default());
             if !failure.is_transient || Instant::now() + pause >= end {
                 return Err(failure);
             }
             tracing::debug!(?failure, ?pause, "retrying a request to the S3 server");
-            longest = (longest * 2).min(LONGEST_PAUSE);
             sleep(pause).await;
         }
     }

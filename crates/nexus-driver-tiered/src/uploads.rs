@@ -8,6 +8,7 @@ use futures::{StreamExt, TryStreamExt};
 use nexus_kernel::{
     ByteStream, Durability, Error, Kind, ObjectKey, PutMode, PutOptions, PutOutcome, Result,
 };
+use nexus_service_api::helpers::Backoff;
 use parking_lot::Mutex;
 
 use crate::backlog::Stored;
@@ -36,7 +37,7 @@ impl Core {
     /// Uploads blobs, retrying until it succeeds or the store closes. The blobs have been
     /// acknowledged, or a caller is waiting for them.
     async fn upload(self: &Arc<Self>, blobs: &[(ObjectKey, Stored)]) {
-        let mut pause = self.config.pause;
+        let mut backoff = Backoff::new(self.config.pause, self.config.pause * 30);
         // Only the first attempt extends the writers' timeout, because repeated failures are not
         // progress.
         let mut first = Some(self.backlog.progress.clone());
@@ -48,8 +49,7 @@ impl Core {
             let blobs = blobs.len();
             tracing::warn!(%failure, blobs, "an upload to the bucket failed; the blobs stay in the local cache and will \
                  be retried");
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(self.config.pause * 30);
+            tokio::time::sleep(backoff.failed()).await;
         }
     }
 

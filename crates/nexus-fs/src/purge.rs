@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Guard, Op, Result};
 use nexus_service_api::Context;
+use nexus_service_api::helpers::Backoff;
 use tokio::time::timeout;
 
 use crate::attached::without_write_through;
@@ -41,13 +42,13 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 /// Purges the queue whenever it is not empty, for as long as the zone is served.
 pub(crate) async fn run(zone: Arc<Shared>) {
     let session = Session::new(&zone, Context::system());
-    let mut wait = RETRY_AFTER;
+    let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
     loop {
         // The tree is out of the namespace, so files that an attached store has under the same
         // names are not part of it.
         match without_write_through(session.purge_all_queued()).await {
             Ok(()) => {
-                wait = RETRY_AFTER;
+                backoff.reset();
                 session.zone.detached.notified().await;
             }
             Err(error) => {
@@ -56,8 +57,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
                     "failed to purge a deleted tree; it stays queued and will be retried"
                 );
                 // Retry the whole queue after the delay, or sooner if another tree is queued.
-                _ = timeout(wait, session.zone.detached.notified()).await;
-                wait = (wait * 2).min(RETRY_AFTER_MAX);
+                _ = timeout(backoff.failed(), session.zone.detached.notified()).await;
             }
         }
     }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_service_api::RETRY_AFTER_MS;
-use tokio::time::{Instant, sleep, timeout_at};
+use nexus_service_api::helpers::Backoff;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
@@ -12,7 +13,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// The deadline and current backoff of a call that is being retried.
 pub(crate) struct Retry {
     end: Instant,
-    pause: Duration,
+    backoff: Backoff,
     /// The peer that the node blamed for the last failure.
     peer: Option<String>,
 }
@@ -21,7 +22,7 @@ impl Retry {
     pub(crate) fn new(lasts: Duration) -> Self {
         Self {
             end: Instant::now() + lasts,
-            pause: FIRST_PAUSE,
+            backoff: Backoff::new(FIRST_PAUSE, LONGEST_PAUSE),
             peer: None,
         }
     }
@@ -36,14 +37,13 @@ impl Retry {
     /// Sleeps before the next attempt. Returns `error` instead if it is not transient or the
     /// deadline is too close.
     pub(crate) async fn rest(&mut self, error: Error) -> Result<()> {
-        let wakes = Instant::now() + self.pause;
+        let wakes = Instant::now() + self.backoff.failed();
         let passes = error.kind() == Kind::Unavailable || error.fact(RETRY_AFTER_MS).is_some();
         if !passes || wakes >= self.end {
             return Err(error);
         }
         self.peer = error.fact("peer").map(str::to_owned);
-        sleep(self.pause).await;
-        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        sleep_until(wakes).await;
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::{Bytes, BytesMut};
+pub use nexus_api::backoff::Backoff;
 use nexus_kernel::{
     ByteStream, Entry, Error, FlushBarrier, Freshness, Kind, Metastore, Result, Scan,
 };
@@ -112,5 +113,24 @@ impl<'a> Scanner<'a> {
             all.extend(page);
         }
         Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn pauses_double_up_to_the_longest_and_never_overflow() {
+        let mut backoff = Backoff::new(Duration::from_secs(3), Duration::from_secs(20));
+        assert_eq!(
+            [(); 5].map(|()| backoff.failed().as_secs()),
+            [3, 6, 12, 20, 20]
+        );
+        assert_eq!(backoff.after(u32::MAX).as_secs(), 20);
+        backoff.reset();
+        assert_eq!(backoff.failed().as_secs(), 3);
     }
 }

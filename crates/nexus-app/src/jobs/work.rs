@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use nexus_api::{JobState, StoreSync};
 use nexus_fs::{Checkpoint, Session, SyncCursor};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::helpers::Backoff;
 use nexus_services::records::{Rebuilding, Records};
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
@@ -15,9 +16,7 @@ use super::import::Requester;
 use super::record::cut;
 use super::{JobHandle, Task, maintenance};
 
-/// The delay before a retry. It doubles after each failure, up to the maximum.
-const RETRY_AFTER: Duration = Duration::from_millis(250);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 /// A job fails once it has been retried for this long without progress.
 const OUTAGE_MAX: Duration = Duration::from_secs(15 * 60);
 
@@ -43,7 +42,7 @@ pub(super) async fn run(task: &Task, job: &JobHandle, inputs: &mut Inputs) -> Re
             return Ok(());
         };
         outage.take_if(|_| job.cursor() != before);
-        let (since, delay) = outage.get_or_insert((Instant::now(), RETRY_AFTER));
+        let (since, backoff) = outage.get_or_insert((Instant::now(), BACKOFF));
         // Any change to a key ends its sessions. The next attempt finds out what rights it has now.
         let may_pass = matches!(error.kind(), Kind::Unavailable | Kind::Unauthenticated);
         let may_retry = job.may_resume() && inputs.requester.allows_retry();
@@ -53,8 +52,11 @@ pub(super) async fn run(task: &Task, job: &JobHandle, inputs: &mut Inputs) -> Re
         tracing::info!(%error, "a job was interrupted; will retry");
         job.count(&[("failures", job.counted("failures") + 1)]);
         job.note(|it| it.job.error = Some(cut(&error.to_string()).to_owned()));
-        _ = timeout(*delay, job.reach(|state| state == JobState::Pausing)).await;
-        *delay = RETRY_AFTER_MAX.min(*delay * 2);
+        _ = timeout(
+            backoff.failed(),
+            job.reach(|state| state == JobState::Pausing),
+        )
+        .await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nexus_kernel::Error;
+use nexus_service_api::helpers::Backoff;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
@@ -50,11 +51,7 @@ impl Retry {
         let longest = self
             .delay_max
             .map_or(Duration::from_hours(1).max(first), |delay| delay.0);
-        (failed < self.attempts).then(|| {
-            first
-                .saturating_mul(2_u32.saturating_pow(failed - 1))
-                .min(longest)
-        })
+        (failed < self.attempts).then(|| Backoff::new(first, longest).after(failed))
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use nexus_api::StoreSync;
 use nexus_kernel::{Kind, Result};
+use nexus_service_api::helpers::Backoff;
 use nexus_store_api::ExternalStore;
 
 use super::registry::{AttachedStore, AttachedStores};
@@ -46,7 +47,8 @@ impl AttachedStores {
 
 async fn run(stores: Weak<AttachedStores>, mount: Arc<AttachedStore>) {
     let usual = mount.fresh().max(PAUSE_MIN);
-    let (mut follower, mut pause, mut was_failing) = (Follower::default(), usual, false);
+    let mut backoff = Backoff::new(usual.saturating_mul(2), RETRY_PAUSE_MAX.max(usual));
+    let mut follower = Follower::default();
     while let Some(stores) = stores.upgrade() {
         let outcome = Box::pin(follower.catch_up(&stores, &mount)).await;
         match &outcome {
@@ -54,13 +56,14 @@ async fn run(stores: Weak<AttachedStores>, mount: Arc<AttachedStore>) {
             Err(error) => drop(stores.note_failure(&mount, error).await),
         }
         drop(stores);
-        if let (Err(failure), false) = (&outcome, was_failing) {
+        if let (Err(failure), 0) = (&outcome, backoff.failures()) {
             tracing::warn!(%failure, store = %mount.kept.store, "cannot import the changes of an attached store; retrying");
         }
-        was_failing = outcome.is_err();
-        pause = match was_failing {
-            true => pause.saturating_mul(2).min(RETRY_PAUSE_MAX).max(usual),
-            false => usual,
+        let pause = if outcome.is_err() {
+            backoff.failed()
+        } else {
+            backoff.reset();
+            usual
         };
         tokio::time::sleep(pause).await;
     }

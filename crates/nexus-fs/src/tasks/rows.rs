@@ -16,6 +16,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_api::{Task, TaskState};
 use nexus_kernel::{Entry, Error, Freshness, KeyRange, Op, Result, Revision, Scan, Timestamp};
+use nexus_service_api::helpers::Backoff;
 
 use super::limits::{HOUR_MS, after};
 use super::schedule::{Head, Lane, POINT};
@@ -173,7 +174,10 @@ impl Record {
         if is_permanent || self.attempts >= self.max_attempts {
             return self.enter(TaskState::Failed, now);
         }
-        let pause = HOUR_MS.min(self.retry_delay_ms << self.attempts.saturating_sub(1).min(32));
+        let [first, longest] = [self.retry_delay_ms, HOUR_MS].map(std::time::Duration::from_millis);
+        let pause = Backoff::new(first, longest)
+            .after(self.attempts)
+            .as_millis() as u64;
         self.enter(TaskState::Waiting, after(now, pause));
         self.is_delayed = pause > 0;
     }

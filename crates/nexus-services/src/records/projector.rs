@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_service_api::helpers::Backoff;
 use nexus_store_api::{CLAIM_EVERY, Claim, Fit, Mark, RecordSource, RecordStore, Update};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -51,23 +52,22 @@ pub(super) struct Projector {
 
 impl Projector {
     pub(super) async fn run(self) {
-        let (mut pause, mut times) = (RETRY_AFTER, BatchTimes::default());
-        let mut activity = Activity::default();
+        let (mut times, mut activity) = (BatchTimes::default(), Activity::default());
+        let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
         loop {
             let attempted = Instant::now();
             let Err(error) = self.round(&mut times, &mut activity).await else {
-                pause = RETRY_AFTER;
+                backoff.reset();
                 continue;
             };
             // Losing one race with another node or with garbage collection is normal, so report
             // only a repeated failure.
             let is_race = matches!(error.kind(), Kind::Conflict | Kind::NotFound);
-            if !is_race || pause > RETRY_AFTER {
+            if !is_race || backoff.failures() > 0 {
                 self.progress.failed(attempted, &error);
                 self.let_store_rest().await;
             }
-            self.progress.rest(pause).await;
-            pause = (pause * 2).min(RETRY_AFTER_MAX);
+            self.progress.rest(backoff.failed()).await;
         }
     }
 

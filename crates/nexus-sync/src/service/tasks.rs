@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nexus_federation::mechanisms::{SiteId, SiteInfo};
 use nexus_kernel::{Kind, Result, Revision};
+use nexus_service_api::helpers::Backoff;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
@@ -94,18 +95,17 @@ impl Site {
     }
 
     async fn keep_pulling(self: Arc<Self>, from: SiteInfo) {
-        let mut pause = Duration::ZERO;
+        let mut backoff = Backoff::new(GATHER, RETRY_MAX);
         loop {
-            pause = match self.pull(&from, pause.is_zero()).await {
-                Ok(true) => Duration::ZERO,
-                Ok(false) => {
-                    sleep(GATHER).await;
-                    Duration::ZERO
+            let pause = match self.pull(&from, backoff.failures() == 0).await {
+                Ok(has_more) => {
+                    backoff.reset();
+                    if has_more { Duration::ZERO } else { GATHER }
                 }
                 Err(error) if error.kind() == Kind::Unavailable => {
-                    (pause * 2).clamp(GATHER, RECONNECT_MAX)
+                    backoff.failed().min(RECONNECT_MAX)
                 }
-                Err(_) => (pause * 2).clamp(GATHER, RETRY_MAX),
+                Err(_) => backoff.failed(),
             };
             sleep(pause).await;
         }
