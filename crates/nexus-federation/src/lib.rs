@@ -6,70 +6,33 @@
 //!
 //! | modules | purpose |
 //! | --- | --- |
-//! | `records`, `state`, `site` | What a zone stores about its mounts, and its link to the node |
-//! | `serving`, `router` | The path of a request, and the operations that span several zones |
-//! | `space`, `zone_space`, `root_space` | Where the mounts of a tree are |
-//! | `rules`, `mapping`, `answers`, `names`, `globs`, `feeds` | What is rewritten at a mount |
-//! | `claim`, `entrance` | How a caller becomes a guest, and what a guest may ask |
-//! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
-//! | `calls`, `managing`, `topology`, `lease` | What zones ask of each other to manage mounts |
-//! | `member`, `sent`, `idempotency` | Mounts of zones that another node of the cluster serves |
-//! | `invitation`, `sharing`, `joining`, `peer` | Mounts between clusters |
-//! | `two_phase` | Batches and renames that are atomic across zones |
-//! | `replica` | A zone whose Raft group spans sites: its isolation, and forwarding to its leader |
-//! | `sites`, `mechanisms` | Consistency modes, and zones that have copies at several sites |
-//! | `sub_agents` | The agents whose work an undo of their delegator includes, in every zone |
-//! | `tree_watch` | The change feeds of several zones as one stream |
+//! | `mounts` | Zones that appear in the trees of other zones |
+//! | `sites` | Consistency modes, and zones that have copies at several sites |
+//! | `transactions` | Batches and renames that are atomic across zones |
+//! | `transport` | Calls to other members and clusters, for all three |
+//! | `records`, `state`, `site`, `serving` | What a zone stores about them, and where its requests enter |
 #![deny(missing_docs)]
 
-mod answers;
-mod calls;
-mod claim;
-mod entrance;
-mod feeds;
-mod globs;
-mod idempotency;
-mod invitation;
-mod joining;
-mod lease;
-mod managing;
-mod mapping;
-pub mod mechanisms;
-mod member;
 #[cfg(test)]
 mod model;
-mod mounting;
-mod names;
-mod peer;
-mod reconciling;
+mod mounts;
 mod records;
-mod replica;
-mod root_space;
-mod router;
-mod rules;
-mod sent;
 mod serving;
-mod sharing;
 mod site;
 mod sites;
-mod space;
-mod splitting;
 mod state;
-mod sub_agents;
-mod topology;
-mod trash;
-mod tree_watch;
-mod two_phase;
-mod zone_space;
+mod transactions;
+mod transport;
 
-pub use claim::GUEST_HEADER;
-pub use invitation::is_peer_credential;
-pub use member::{MEMBER_CALLER_HEADER, member_caller};
-pub use router::upload_state;
-pub use sent::SentPrincipal;
+pub use mounts::router::upload_state;
+pub use mounts::sub_agents::add_sub_agents;
+pub use mounts::tree_watch::watch_tree;
 pub use site::{Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite, is_root_administrator};
 pub use sites::is_site_credential;
+pub use sites::mechanisms;
 pub use state::{Federation, NewRouter, keep_revocations, session};
-pub use sub_agents::add_sub_agents;
-pub use tree_watch::watch_tree;
-pub use two_phase::BatchPart;
+pub use transactions::BatchPart;
+pub use transport::claim::GUEST_HEADER;
+pub use transport::invitation::is_peer_credential;
+pub use transport::member::{MEMBER_CALLER_HEADER, member_caller};
+pub use transport::sent::SentPrincipal;

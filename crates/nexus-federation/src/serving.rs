@@ -6,11 +6,11 @@ use nexus_api::{ErasePath, EraseReport, TRASH_DIRECTORY, Undo};
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_kernel::Error;
 
-use crate::root_space::RootSpace;
-use crate::router::Router;
+use crate::mounts::root_space::RootSpace;
+use crate::mounts::router::Router;
+use crate::mounts::splitting::Narrowing;
 use crate::site::Site;
-use crate::splitting::Narrowing;
-use crate::two_phase;
+use crate::transactions;
 
 impl Dispatcher for Site {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
@@ -47,7 +47,7 @@ impl Site {
             && narrowing.is_none()
             && !erases
             && (request.get::<Undo>().is_none() || self.state.roots.all().is_empty())
-            && !two_phase::is_from_coordinator(&request)
+            && !transactions::is_from_coordinator(&request)
         {
             return self.own.dispatch(caller, request);
         }

@@ -13,7 +13,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, PrincipalKind};
 use tokio::time::Instant;
 
-use crate::mechanisms::Mechanisms;
+use crate::sites::mechanisms::Mechanisms;
 use crate::state::Federation;
 
 /// The suffix added to the id of a root administrator who acts in another zone. No key of that zone

@@ -1,6 +1,6 @@
 //! Consistency modes, and zones that have copies at several sites.
 //!
-//! The [mechanisms](crate::mechanisms) replicate a zone. This module decides which one is in use,
+//! The [mechanisms](crate::sites::mechanisms) replicate a zone. This module decides which one is in use,
 //! and who takes part. Each site records that in its root zone, so the record survives when the
 //! shared zone loses its quorum, is restored or is replaced.
 
@@ -11,8 +11,10 @@ pub(crate) mod group;
 mod leaving;
 mod line;
 mod link;
+pub mod mechanisms;
 pub(crate) mod messages;
 mod mode;
+pub(crate) mod replica;
 mod roster;
 pub(crate) mod runtime;
 mod status;

@@ -14,12 +14,12 @@ use nexus_services::sharing::Shares;
 use nexus_services::vault::{StoredSecret, Vault};
 use parking_lot::{Mutex, RwLock};
 
+use crate::mounts::topology::Topology;
 use crate::records::{
     Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord, Target,
 };
 use crate::sites::group::Group;
 use crate::sites::runtime::Sites;
-use crate::topology::Topology;
 
 /// Creates an empty routing table, for a composed root.
 pub type NewRouter = fn() -> Arc<dyn VfsRouter>;

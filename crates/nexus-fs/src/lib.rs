@@ -5,9 +5,9 @@
 //! one caller's handle on a zone. Every operation is a method of `Session`, and checks with the
 //! zone's [`Authorizer`](nexus_service_api::Authorizer) first.
 //!
-//! Each module implements one feature, with its own state and background task. The modules depend
-//! on `nexus-tree`, which defines the data layout and turns a change into one commit. `nexus-tree`
-//! depends on none of them.
+//! The features are grouped by subject, such as `files` and `history`. Each is one module, with its
+//! own state and background task. They depend on `nexus-tree`, which defines the data layout and
+//! turns a change into one commit. `nexus-tree` depends on none of them.
 //!
 //! # Embedding
 //!
@@ -57,70 +57,21 @@
 //! }
 //! ```
 
-#[doc(hidden)]
-pub mod across_zones;
-mod activity;
 mod archive;
-mod attached;
-mod authorship;
-mod based_on;
 mod checkpoint;
+mod cleanup;
 mod config;
-mod deltas;
-mod diff_tree;
-pub mod edit;
-mod edits;
-mod encoding;
-mod erase;
-mod feed;
-mod file_diff;
-mod file_locks;
-mod fork;
-mod handles;
-mod hidden_versions;
+mod coordination;
+mod files;
 mod history;
-mod housekeeping;
-mod idempotency;
-mod identity;
-mod lineage;
-mod list;
-mod locator;
-mod locks;
-mod log;
-mod maintenance;
-mod manifests;
-mod meta;
-mod mount_points;
-#[doc(hidden)]
-pub mod objects;
-pub mod outages;
-mod override_access;
+mod mounts;
 mod parts;
-mod path_locks;
-mod pattern;
-mod privacy;
-mod progress_records;
-mod projection;
-mod purge;
-mod quotas;
-mod read;
 mod resources;
-mod retained;
-mod retention;
-mod rewrite;
-mod search;
-mod service_rows;
+mod services;
 mod session;
-mod settings;
 mod shared;
-mod snapshots;
-mod split;
-mod tasks;
-mod undo;
-mod uploads;
+mod text;
 mod wire;
-mod workspaces;
-mod writes;
 mod zone;
 
 // Modules of `nexus-tree`, imported so that the features can refer to them as `crate::...`.
@@ -136,80 +87,97 @@ pub use nexus_tree::time;
 #[doc(hidden)]
 pub use archive::is_well_formed_row;
 pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
-pub use attached::{NewStoreMount, SyncCursor};
-pub use based_on::{BASE_CHANGES_MAX, MergedWrite};
 pub use checkpoint::Checkpoint;
+pub use cleanup::erase::{Erased, TreeErasure};
+pub use cleanup::housekeeping::{Housekeeper, Housekeeping, HousekeepingConfig};
+pub use cleanup::maintenance::{Duplicates, GcProgress, GcReport, VerifyProgress};
+pub use cleanup::retained::RetainedContents;
+#[doc(hidden)]
+pub use cleanup::retention::decode_retention_policy;
+pub use cleanup::retention::{
+    CompactReport, RETENTION_AGE_MAX, RETENTION_AGE_MIN, RETENTION_DEFAULT, RETENTION_POLICIES_MAX,
+    RetentionLimits, RetentionPolicy, Thinning,
+};
 pub use config::ZoneConfig;
 pub use content::{CONTENT_BYTES_MAX, ChunkSizes, WHOLE_BYTES_MAX, is_intact_blob};
-pub use diff_tree::{
-    DIFF_TREE_LIMIT_MAX, DIFF_TREE_NAMES_MAX, DiffTreeOptions, TreeChange, TreeChangeKind,
-    TreeDiff, TreeDiffPage, TreeDiffQuery,
-};
-pub use edits::{EditOptions, Edited};
-pub use erase::{Erased, TreeErasure};
-pub use etag::{Etag, HashAlgorithm, Hasher};
-pub use feed::{
-    CURSOR_NAME_BYTES_MAX, CURSORS_LIMIT_MAX, CURSORS_MAX, CursorName, CursorOwner, CursorPage,
-    FEED_PATTERNS_MAX, FEEDS_SHARE, Feed, FeedBatch, FeedCursor, FeedPosition, FeedQuery,
-    FeedStart,
-};
-pub use file_diff::{BinaryDiff, DIFF_BYTES_MAX, DiffMode, FileDiff};
-pub use file_locks::{FILE_LOCKS_MAX, FileLock, FileLockKind, Locker};
-pub use fork::{
-    MERGE_CHANGES_MAX, MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, MergeChange, MergeChangeKind,
-    MergeConflict, MergeConflictKind, MergeOptions, MergeReport, MergeStrategy,
-};
-pub use handles::{Handle, LeasedDirectory, OpenMode, PastFile, PastZone, Reach, Recall};
-pub use history::{VERSIONS_LIMIT_MAX, VersionAt};
-pub use housekeeping::{Housekeeper, Housekeeping, HousekeepingConfig};
-pub use lineage::{
-    LINEAGE_DEPTH_MAX, LINEAGE_LIMIT_MAX, Lineage, LineageDirection, LineageEntry, LineageFile,
-    LineageQuery, LineageSource, SOURCE_BYTES_MAX, SourceKind,
-};
-pub use locks::{
+pub use coordination::file_locks::{FILE_LOCKS_MAX, FileLock, FileLockKind, Locker};
+pub use coordination::locks::{
     AcquireOptions, Forced, LEASES_MAX, LOCK_NAME_BYTES_MAX, LOCK_TTL_MAX, LOCK_TTL_MIN,
     LOCK_WAIT_MAX, LOCKS_LIMIT_MAX, Lease, LockMode, LockPage, LockQuery, LockState, WAITERS_MAX,
     Waiter,
 };
-pub use log::{
+#[doc(hidden)]
+pub use coordination::tasks::TaskRow;
+pub use etag::{Etag, HashAlgorithm, Hasher};
+pub use files::based_on::{BASE_CHANGES_MAX, MergedWrite};
+pub use files::handles::{Handle, LeasedDirectory, OpenMode, PastFile, PastZone, Reach, Recall};
+pub use files::quotas::QUOTAS_MAX;
+pub use files::read::READ_WHOLE_BYTES_MAX;
+#[doc(hidden)]
+pub use files::s3 as objects;
+pub use files::uploads::{UPLOAD_AGE_MAX, UPLOADS_BYTES_MAX, UPLOADS_MAX, Upload};
+pub use files::writes::BatchStep;
+pub use history::diff_tree::{
+    DIFF_TREE_LIMIT_MAX, DIFF_TREE_NAMES_MAX, DiffTreeOptions, TreeChange, TreeChangeKind,
+    TreeDiff, TreeDiffPage, TreeDiffQuery,
+};
+pub use history::feed::{
+    CURSOR_NAME_BYTES_MAX, CURSORS_LIMIT_MAX, CURSORS_MAX, CursorName, CursorOwner, CursorPage,
+    FEED_PATTERNS_MAX, FEEDS_SHARE, Feed, FeedBatch, FeedCursor, FeedPosition, FeedQuery,
+    FeedStart,
+};
+pub use history::fork::{
+    MERGE_CHANGES_MAX, MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, MergeChange, MergeChangeKind,
+    MergeConflict, MergeConflictKind, MergeOptions, MergeReport, MergeStrategy,
+};
+pub use history::lineage::{
+    LINEAGE_DEPTH_MAX, LINEAGE_LIMIT_MAX, Lineage, LineageDirection, LineageEntry, LineageFile,
+    LineageQuery, LineageSource, SOURCE_BYTES_MAX, SourceKind,
+};
+pub use history::log::{
     Change, ChangeKind, EndedLease, LOG_LIMIT_MAX, LogPage, LogQuery, Record, ServiceRow,
     record_in_parts,
 };
-pub use maintenance::{Duplicates, GcProgress, GcReport, VerifyProgress};
-pub use mount_points::MountPoint;
+pub use history::snapshots::{
+    Expiry, NewSnapshot, SNAPSHOT_DESCRIPTION_BYTES_MAX, SNAPSHOT_TAG_BYTES_MAX, SNAPSHOT_TAGS_MAX,
+    SNAPSHOTS_LIMIT_MAX, Snapshot, SnapshotPage, SnapshotQuery, SnapshotUpdate,
+};
+pub use history::undo::{
+    OnConflict, RestoreOptions, UNDO_DISCARD_MAX, UNDO_OPERATIONS_MAX, UndoConflict, UndoEffect,
+    UndoKind, UndoLines, UndoMerged, UndoOptions, UndoProgress, UndoRemainder, UndoReport,
+    UndoWhat, check_undo_paths,
+};
+pub use history::versions::{VERSIONS_LIMIT_MAX, VersionAt};
+pub use history::workspaces::{
+    Fork, NewWorkspace, WORKSPACE_DESCRIPTION_BYTES_MAX, WORKSPACE_FACTS_BYTES_MAX,
+    WORKSPACE_NAME_BYTES_MAX, WORKSPACE_TAGS_MAX, WORKSPACES_LIMIT_MAX, Workspace, WorkspacePage,
+};
+#[doc(hidden)]
+pub use mounts::across_zones;
+pub use mounts::attached::{NewStoreMount, SyncCursor};
+pub use mounts::mount_points::MountPoint;
+pub use mounts::outages;
+pub use mounts::split::{PausedSplit, Split};
 pub use nexus_api::{QuotaKind, QuotaUse};
 pub use nexus_tree::intercept::{Intent, Interceptor};
 pub use nexus_tree::mounts::MountPoints;
 pub use nexus_tree::quota::{DerivedData, Measure, Meter};
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
-pub use pattern::PathPattern;
-pub use progress_records::{ProgressEdits, ProgressRecords};
+pub use services::progress_records::{ProgressEdits, ProgressRecords};
 #[doc(hidden)]
-pub use progress_records::{ProgressEdits as JournalEdits, ProgressRecords as Journal};
-pub use projection::{Barriers, NameChange, NameChanges, NamedFile};
-pub use quotas::QUOTAS_MAX;
-pub use read::READ_WHOLE_BYTES_MAX;
-pub use retained::RetainedContents;
-#[doc(hidden)]
-pub use retention::decode_retention_policy;
-pub use retention::{
-    CompactReport, RETENTION_AGE_MAX, RETENTION_AGE_MIN, RETENTION_DEFAULT, RETENTION_POLICIES_MAX,
-    RetentionLimits, RetentionPolicy, Thinning,
-};
-pub use search::{
+pub use services::progress_records::{ProgressEdits as JournalEdits, ProgressRecords as Journal};
+pub use services::projection::{Barriers, NameChange, NameChanges, NamedFile};
+pub use services::service_rows::stored_service_rows;
+pub use session::Session;
+pub use steps::{BATCH_STEPS_MAX, FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
+pub use text::edit;
+pub use text::edit_file::{EditOptions, Edited};
+pub use text::file_diff::{BinaryDiff, DIFF_BYTES_MAX, DiffMode, FileDiff};
+pub use text::pattern::PathPattern;
+pub use text::search::{
     CONTEXT_LINES_MAX, GlobQuery, GrepMatch, GrepQuery, MATCH_TEXT_BYTES_MAX, NOT_SEARCHED,
 };
-pub use service_rows::stored_service_rows;
-pub use session::Session;
-pub use snapshots::{
-    Expiry, NewSnapshot, SNAPSHOT_DESCRIPTION_BYTES_MAX, SNAPSHOT_TAG_BYTES_MAX, SNAPSHOT_TAGS_MAX,
-    SNAPSHOTS_LIMIT_MAX, Snapshot, SnapshotPage, SnapshotQuery, SnapshotUpdate,
-};
-pub use split::{PausedSplit, Split};
-pub use steps::{BATCH_STEPS_MAX, FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
-#[doc(hidden)]
-pub use tasks::TaskRow;
 pub use tree::Stores;
 #[doc(hidden)]
 pub use tree::format_with_shared_bucket;
@@ -219,15 +187,4 @@ pub use types::{
     NewKind, Precondition, RemoveOptions, Replace, SetAttributes, Stat, Usage, Version,
     WriteOptions,
 };
-pub use undo::{
-    OnConflict, RestoreOptions, UNDO_DISCARD_MAX, UNDO_OPERATIONS_MAX, UndoConflict, UndoEffect,
-    UndoKind, UndoLines, UndoMerged, UndoOptions, UndoProgress, UndoRemainder, UndoReport,
-    UndoWhat, check_undo_paths,
-};
-pub use uploads::{UPLOAD_AGE_MAX, UPLOADS_BYTES_MAX, UPLOADS_MAX, Upload};
-pub use workspaces::{
-    Fork, NewWorkspace, WORKSPACE_DESCRIPTION_BYTES_MAX, WORKSPACE_FACTS_BYTES_MAX,
-    WORKSPACE_NAME_BYTES_MAX, WORKSPACE_TAGS_MAX, WORKSPACES_LIMIT_MAX, Workspace, WorkspacePage,
-};
-pub use writes::BatchStep;
 pub use zone::{Zone, ZoneStats};

@@ -5,21 +5,21 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
 
-use crate::attached::registry::AttachedStores;
+use crate::cleanup::housekeeping::state::State as HousekeepingState;
+use crate::cleanup::retained::RetainedContents;
+use crate::cleanup::retention::memory::RetentionInMemory;
 use crate::config::ZoneConfig;
-use crate::feed::tail::Tail;
-use crate::file_locks::table::FileLocks;
-use crate::handles::open_inodes::OpenInodes;
-use crate::housekeeping::state::State as HousekeepingState;
-use crate::locks::memory::LocksInMemory;
-use crate::path_locks::PathLocks;
-use crate::quotas::locks::QuotaLocks;
-use crate::retained::RetainedContents;
-use crate::retention::memory::RetentionInMemory;
-use crate::tasks::memory::QueuesInMemory;
+use crate::coordination::file_locks::table::FileLocks;
+use crate::coordination::locks::memory::LocksInMemory;
+use crate::coordination::tasks::memory::QueuesInMemory;
+use crate::files::handles::open_inodes::OpenInodes;
+use crate::files::path_locks::PathLocks;
+use crate::files::quotas::locks::QuotaLocks;
+use crate::files::uploads::memory::UploadsInMemory;
+use crate::history::feed::tail::Tail;
+use crate::history::undo::held::HeldTrees;
+use crate::mounts::attached::registry::AttachedStores;
 use crate::tree::Tree;
-use crate::undo::held::HeldTrees;
-use crate::uploads::memory::UploadsInMemory;
 
 /// A zone's tree, its configuration, and the in-memory state of each feature.
 #[derive(nexus_macros::SendSync)]

@@ -2,17 +2,19 @@
 
 use nexus_api::{self as api, conversions};
 
-use crate::diff_tree::{TreeChange, TreeDiffPage};
-use crate::edit::EditMatch;
-use crate::edits::Edited;
-use crate::file_diff::FileDiff;
-use crate::fork::{MergeChange, MergeConflict, MergeReport};
-use crate::lineage::{Lineage, LineageDirection, LineageEntry, LineageFile, LineageSource};
-use crate::log::LogPage;
-use crate::maintenance::Duplicates;
-use crate::snapshots::{Snapshot, SnapshotPage};
-use crate::undo::{UndoEffect, UndoKind, UndoReport};
-use crate::workspaces::{Fork, Workspace};
+use crate::cleanup::maintenance::Duplicates;
+use crate::history::diff_tree::{TreeChange, TreeDiffPage};
+use crate::history::fork::{MergeChange, MergeConflict, MergeReport};
+use crate::history::lineage::{
+    Lineage, LineageDirection, LineageEntry, LineageFile, LineageSource,
+};
+use crate::history::log::LogPage;
+use crate::history::snapshots::{Snapshot, SnapshotPage};
+use crate::history::undo::{UndoEffect, UndoKind, UndoReport};
+use crate::history::workspaces::{Fork, Workspace};
+use crate::text::edit::EditMatch;
+use crate::text::edit_file::Edited;
+use crate::text::file_diff::FileDiff;
 
 /// Converts every element of a list.
 fn each<T, U: From<T>>(list: Vec<T>) -> Vec<U> {

@@ -16,30 +16,30 @@ use nexus_tree::quota::Meter;
 use tokio::sync::Semaphore;
 
 use crate::archive::EXPORTS_MAX;
-use crate::attached::registry::all_mounts;
 use crate::callbacks::{CommitCallbacks, Removal};
 use crate::caller::Caller;
+use crate::cleanup::retained::RetainedContents;
+use crate::cleanup::retention::memory::RetentionInMemory;
 use crate::config::ZoneConfig;
-use crate::feed::tail::Tail;
-use crate::file_locks::table::FileLocks;
-use crate::handles;
-use crate::handles::open_inodes::OpenInodes;
+use crate::coordination::file_locks::table::FileLocks;
+use crate::coordination::locks::memory::LocksInMemory;
+use crate::coordination::tasks::memory::QueuesInMemory;
+use crate::files::handles;
+use crate::files::handles::open_inodes::OpenInodes;
+use crate::files::path_locks::PathLocks;
+use crate::files::quotas::locks::QuotaLocks;
+use crate::files::uploads::memory::UploadsInMemory;
+use crate::history::feed::tail::Tail;
+use crate::history::undo::held::HeldTrees;
 use crate::keys;
-use crate::locator::Locator;
-use crate::locks::memory::LocksInMemory;
-use crate::path_locks::PathLocks;
-use crate::progress_records::ProgressRecords;
-use crate::projection::Projection;
-use crate::quotas::locks::QuotaLocks;
-use crate::retained::RetainedContents;
-use crate::retention::memory::RetentionInMemory;
+use crate::mounts::attached::registry::all_mounts;
+use crate::services::locator::Locator;
+use crate::services::progress_records::ProgressRecords;
+use crate::services::projection::Projection;
+use crate::services::settings::ZoneSettings;
 use crate::session::Session;
-use crate::settings::ZoneSettings;
 use crate::shared::Shared;
-use crate::tasks::memory::QueuesInMemory;
 use crate::tree::{Stores, Tree};
-use crate::undo::held::HeldTrees;
-use crate::uploads::memory::UploadsInMemory;
 
 /// The counters and gauges of a zone, for metrics.
 #[derive(Clone, Copy, Debug, Default)]
@@ -114,13 +114,15 @@ impl Zone {
         shared.recover_prepared().await?;
         shared.look_for_run_forks().await?;
         handles::remove_orphans(&shared.tree).await?;
-        crate::quotas::load(&shared.tree).await?;
+        crate::files::quotas::load(&shared.tree).await?;
         let storage = tokio::spawn(Arc::clone(&shared.tree).count_storage_in_background());
-        let purge = tokio::spawn(crate::purge::run(Arc::clone(&shared)));
-        let retention = tokio::spawn(crate::retention::run(Arc::clone(&shared)));
-        let aging = tokio::spawn(crate::handles::write_back_by_age(Arc::clone(&shared)));
-        let sweep = tokio::spawn(crate::locks::sweep(Arc::clone(&shared.tree)));
-        let tail = tokio::spawn(crate::feed::run(Arc::clone(&shared)));
+        let purge = tokio::spawn(crate::cleanup::purge::run(Arc::clone(&shared)));
+        let retention = tokio::spawn(crate::cleanup::retention::run(Arc::clone(&shared)));
+        let aging = tokio::spawn(crate::files::handles::write_back_by_age(Arc::clone(
+            &shared,
+        )));
+        let sweep = tokio::spawn(crate::coordination::locks::sweep(Arc::clone(&shared.tree)));
+        let tail = tokio::spawn(crate::history::feed::run(Arc::clone(&shared)));
         let deltas = tokio::spawn(Arc::clone(&shared.content).consolidate_in_background());
         Ok(Self {
             shared,
@@ -198,7 +200,7 @@ impl Zone {
         {
             return Ok(false);
         }
-        Box::pin(crate::retention::run_once(&self.shared))
+        Box::pin(crate::cleanup::retention::run_once(&self.shared))
             .await
             .map(|()| true)
     }
@@ -374,7 +376,7 @@ impl CommitCallbacks for ZoneCallbacks {
             context: context.clone(),
             distrusts_links: false,
         };
-        crate::locks::fence_guards(&caller, now).await
+        crate::coordination::locks::fence_guards(&caller, now).await
     }
 
     fn begin_removal(&self, ino: u64) -> Option<Removal> {

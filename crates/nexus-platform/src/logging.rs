@@ -72,8 +72,8 @@ fn subscriber(
         .with(lines.with_filter(levels.and(afresh)))
 }
 
-/// A level for a released crate also applies to the internal crates that its code has moved to,
-/// unless they have a level of their own.
+/// A level for a released crate also applies to the internal crates and modules that its code has moved
+/// to, unless they have a level of their own.
 fn with_moved_code(levels: &Targets) -> Targets {
     let mut all = levels.clone();
     for (old, new) in [
@@ -82,6 +82,21 @@ fn with_moved_code(levels: &Targets) -> Targets {
         ("nexus_node", "nexus_platform"),
         ("nexus_node", "nexus_driver_otlp"),
         ("nexus_fuse", "nexus_fuse_engine"),
+        ("nexus_fs::", "nexus_fs::cleanup::"),
+        ("nexus_fs::", "nexus_fs::coordination::"),
+        ("nexus_fs::", "nexus_fs::files::"),
+        ("nexus_fs::", "nexus_fs::history::"),
+        ("nexus_fs::", "nexus_fs::mounts::"),
+        ("nexus_fs::", "nexus_fs::services::"),
+        ("nexus_fs::", "nexus_fs::text::"),
+        ("nexus_fs::objects", "nexus_fs::files::s3"),
+        ("nexus_federation::", "nexus_federation::mounts::"),
+        ("nexus_federation::", "nexus_federation::sites::"),
+        ("nexus_federation::", "nexus_federation::transport::"),
+        (
+            "nexus_federation::two_phase",
+            "nexus_federation::transactions",
+        ),
     ] {
         for (target, level) in levels {
             if let Some(module) = target.strip_prefix(old) {

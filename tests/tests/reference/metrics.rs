@@ -35,7 +35,7 @@ const SECTIONS: [(&str, &str, &str); 15] = [
         "Every node has these metrics.",
     ),
     (
-        "crates/nexus-fs/src/housekeeping/housekeeper.rs",
+        "crates/nexus-fs/src/cleanup/housekeeping/housekeeper.rs",
         "Housekeeping",
         "These metrics cover all zones of the node.",
     ),

@@ -5,8 +5,18 @@
 use super::modules::{Module, graphs};
 use super::{Finding, Tree};
 
-/// The crate in which each top-level module is a feature.
+/// The crate whose modules are features.
 const FEATURES: &str = "crates/nexus-fs";
+/// The top-level modules that only group features.
+const SUBJECTS: [&str; 7] = [
+    "cleanup",
+    "coordination",
+    "files",
+    "history",
+    "mounts",
+    "services",
+    "text",
+];
 /// The modules that assemble the features.
 const TOGETHER: [&str; 2] = ["shared", "zone"];
 
@@ -18,9 +28,17 @@ pub(super) fn findings(tree: &Tree) -> Vec<Finding> {
     inside.map(|(from, to)| finding(from, to)).collect()
 }
 
+fn feature_of(module: &Module) -> &[String] {
+    let is_grouped = module
+        .first()
+        .is_some_and(|it| SUBJECTS.contains(&it.as_str()));
+    &module[..module.len().min(1 + usize::from(is_grouped))]
+}
+
 fn is_inside_another(from: &Module, to: &Module) -> bool {
     let user = from.first().map_or("", String::as_str);
-    to.len() > 1 && to[0] != user && !TOGETHER.contains(&user)
+    let feature = feature_of(to);
+    feature != to && !from.starts_with(feature) && !TOGETHER.contains(&user)
 }
 
 fn finding(from: &Module, to: &Module) -> Finding {
@@ -29,7 +47,7 @@ fn finding(from: &Module, to: &Module) -> Finding {
         "this file imports {}, a submodule of another feature; export what it needs from \
          {}.rs instead",
         to.join("/"),
-        to[0]
+        feature_of(to).join("/")
     );
     Finding::in_file(&path, message)
 }
@@ -44,14 +62,22 @@ mod tests {
     #[test]
     fn only_what_puts_features_together_imports_a_part_of_one() {
         for (user, import, found) in [
-            ("undo", "crate::locks::Lock", 0),
-            ("undo", "crate::locks::queue::Queue", 1),
-            ("zone", "crate::locks::queue::Queue", 0),
-            ("locks/lease", "crate::locks::queue::Queue", 0),
+            ("undo", "crate::coordination::locks::Lock", 0),
+            (
+                "coordination/tasks",
+                "crate::coordination::locks::queue::Queue",
+                1,
+            ),
+            ("zone", "crate::coordination::locks::queue::Queue", 0),
+            (
+                "coordination/locks/lease",
+                "crate::coordination::locks::queue::Queue",
+                0,
+            ),
         ] {
             let files = vec![
-                file("crates/nexus-fs/src/locks.rs", "mod queue;"),
-                file("crates/nexus-fs/src/locks/queue.rs", ""),
+                file("crates/nexus-fs/src/coordination/locks.rs", "mod queue;"),
+                file("crates/nexus-fs/src/coordination/locks/queue.rs", ""),
                 file(
                     &format!("crates/nexus-fs/src/{user}.rs"),
                     &format!("use {import};"),

@@ -20,11 +20,11 @@ use tokio::time::sleep;
 use super::group::{Change, Group, check_voters};
 use super::messages::{CONTROL, Control, ModeCall, Order, to_json, unreadable};
 use super::roster::Roster;
-use crate::calls::{Call, RoleChange};
-use crate::mechanisms::SiteId;
 use crate::records::Reference;
-use crate::sent::SentContext;
+use crate::sites::mechanisms::SiteId;
 use crate::state::Federation;
+use crate::transport::calls::{Call, RoleChange};
+use crate::transport::sent::SentContext;
 
 /// The time for the requests that were not held to reach the zone.
 const GRACE: Duration = Duration::from_millis(200);

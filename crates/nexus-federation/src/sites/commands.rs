@@ -13,11 +13,11 @@ use nexus_services::task::run_to_completion;
 
 use super::messages::RosterCall;
 use super::roster::Roster;
-use crate::calls::RootCall;
-use crate::invitation::Ticket;
 use crate::records::Target;
-use crate::sent::Proto;
 use crate::site::{Located, Site, no_such_zone};
+use crate::transport::calls::RootCall;
+use crate::transport::invitation::Ticket;
+use crate::transport::sent::Proto;
 
 /// Every method fails with `PermissionDenied` unless the caller administers the root zone.
 #[compile_once]

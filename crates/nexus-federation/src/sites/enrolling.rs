@@ -16,11 +16,11 @@ use super::line::{connect, is_down, watched};
 use super::messages::{Enrolment, ModeCall, Welcome, from_json, to_json, unreadable};
 use super::roster::Roster;
 use super::status::notes;
-use crate::invitation::{Ticket, hash, matches};
-use crate::joining::already_used;
+use crate::mounts::joining::already_used;
+use crate::mounts::sharing::INVITATION_LASTS;
 use crate::records::Address;
-use crate::sharing::INVITATION_LASTS;
 use crate::site::Site;
+use crate::transport::invitation::{Ticket, hash, matches};
 
 fn unknown_invitation() -> Error {
     Error::denied(

@@ -12,8 +12,8 @@ use nexus_services::vault::StoredSecret;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 
-use crate::mechanisms::SiteId;
 use crate::records::{Address, Reference};
+use crate::sites::mechanisms::SiteId;
 
 pub(super) const SITES_MAX: usize = 16;
 /// The maximum size of a Raft group.

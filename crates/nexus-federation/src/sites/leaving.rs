@@ -8,7 +8,7 @@ use nexus_macros::compile_once;
 use super::group::Group;
 use super::messages::{CONTROL, Control, ModeCall, to_json};
 use super::roster::Roster;
-use crate::mechanisms::SiteId;
+use crate::sites::mechanisms::SiteId;
 
 /// Fails if only witnesses would remain without a site.
 fn check_dispensable(group: &Group, site: SiteId) -> Result<()> {

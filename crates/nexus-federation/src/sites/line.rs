@@ -19,10 +19,10 @@ use super::messages::{
     CONTROL, Control, FETCH, Payload, RAFT, RELAY, RESPOND, SYNC, from_json, to_json, unreadable,
 };
 use super::roster::Roster;
-use crate::calls::Call;
-use crate::mechanisms::{SITE_MESSAGE_BYTES_MAX, SiteId};
 use crate::records::Address;
 use crate::site::{Located, Site};
+use crate::sites::mechanisms::{SITE_MESSAGE_BYTES_MAX, SiteId};
+use crate::transport::calls::Call;
 
 /// While a call waits, the site is probed at this interval, and has this long to answer a probe.
 const PROBE_EVERY: Duration = Duration::from_secs(3);

@@ -13,10 +13,10 @@ use serde_json::Value;
 
 use super::messages::{Payload, RAFT, RosterCall, SYNC};
 use super::roster::Roster;
-use crate::calls::{RootCall, encode};
-use crate::mechanisms::{SiteId, SiteInfo, SiteLink};
-use crate::sent::Proto;
 use crate::site::{Located, Site, WeakSite};
+use crate::sites::mechanisms::{SiteId, SiteInfo, SiteLink};
+use crate::transport::calls::{RootCall, encode};
+use crate::transport::sent::Proto;
 
 struct Link {
     home: WeakSite,

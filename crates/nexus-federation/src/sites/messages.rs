@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::group::{Member, Members};
-use crate::mechanisms::SiteId;
+use crate::sites::mechanisms::SiteId;
 
 /// The channels of the link between sites. The last three belong to the tunnel.
 pub(super) const CONTROL: u32 = 0;

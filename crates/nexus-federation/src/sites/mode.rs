@@ -15,12 +15,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::messages::{ModeCall, Payload};
 use super::runtime::ASYNC;
-use crate::calls::encode;
-use crate::mechanisms::{Mechanisms, Progress, SiteId, Synchroniser};
 use crate::records::{Reference, ReferenceKind};
-use crate::sent::Proto;
 use crate::site::Site;
+use crate::sites::mechanisms::{Mechanisms, Progress, SiteId, Synchroniser};
 use crate::state::Federation;
+use crate::transport::calls::encode;
+use crate::transport::sent::Proto;
 
 const WAIT_MS: u64 = 30_000;
 const WAIT_MS_MAX: u64 = 60_000;

@@ -13,10 +13,10 @@ use tokio::time::timeout;
 
 use super::group::{Group, Member, Members, public_key};
 use super::messages::ModeCall;
-use crate::calls::Call;
-use crate::mechanisms::Consensus;
 use crate::records::Address;
 use crate::site::Site;
+use crate::sites::mechanisms::Consensus;
+use crate::transport::calls::Call;
 
 const TURN_WITHIN: Duration = Duration::from_secs(30);
 

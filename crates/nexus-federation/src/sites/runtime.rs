@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, RwLock, oneshot, watch};
 
 use super::group::Group;
-use crate::mechanisms::SiteId;
+use crate::sites::mechanisms::SiteId;
 
 /// The setting that marks a zone as async. A Raft group has its own mark, which takes precedence.
 pub(super) const ASYNC: &str = "consistency/async";

@@ -7,8 +7,8 @@ use nexus_macros::compile_once;
 use super::group::Group;
 use super::messages::ModeCall;
 use super::roster::Roster;
-use crate::sent::Proto;
 use crate::state::Federation;
+use crate::transport::sent::Proto;
 
 /// Returns what an administrator should know about a zone with this many sites.
 pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> {

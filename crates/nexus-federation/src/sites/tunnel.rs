@@ -15,7 +15,7 @@ use super::line::is_down;
 use super::messages::{FETCH, RELAY, RESPOND, from_json, to_json, unreadable};
 use super::roster::Roster;
 use super::runtime::Parcel;
-use crate::mechanisms::SiteId;
+use crate::sites::mechanisms::SiteId;
 
 const FETCH_WAITS: Duration = Duration::from_secs(5);
 /// A site that has not asked for messages for this long is out of reach.

@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use super::group::{Group, Members};
 use super::messages::{CONTROL, Control, from_json, to_json};
 use super::roster::Roster;
-use crate::mechanisms::SiteId;
 use crate::site::Site;
+use crate::sites::mechanisms::SiteId;
 
 const GOSSIP_EVERY: Duration = Duration::from_secs(5);
 const RETRY_EVERY: Duration = Duration::from_secs(1);

@@ -18,14 +18,14 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::{PAGE, STALLED_MAX};
+use crate::cleanup::maintenance::{DAMAGED_MAX, DamageSearch};
+use crate::cleanup::manifests::is_zero;
 use crate::content::Pinned;
 use crate::etag::{Etag, HashAlgorithm};
+use crate::files::uploads::is_upload_row;
 use crate::keys;
-use crate::maintenance::{DAMAGED_MAX, DamageSearch};
-use crate::manifests::is_zero;
 use crate::session::Session;
 use crate::types::At;
-use crate::uploads::is_upload_row;
 use crate::view::next_key;
 
 /// The maximum number of concurrent exports of one zone. Each export holds a metastore snapshot.

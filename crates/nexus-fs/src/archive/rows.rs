@@ -9,20 +9,24 @@ use nexus_kernel::{Entry, Error, Result, Revision};
 use nexus_tree::prepared::is_prepared_row;
 use prost::Message;
 
+use crate::cleanup::retention;
 use crate::content::{CONTENT_BYTES_MAX, Delta};
+use crate::coordination::locks;
+use crate::coordination::locks::is_lock_name;
 use crate::etag::{Etag, HashAlgorithm};
 use crate::forks::pins::MergedRecord;
 use crate::forks::{PartRecord, in_part, is_forked};
-use crate::lineage::DerivedRecord;
-use crate::locks::is_lock_name;
-use crate::log::RECORD_ROWS_MAX;
+use crate::history::feed;
+use crate::history::lineage::DerivedRecord;
+use crate::history::log::RECORD_ROWS_MAX;
+use crate::history::snapshots::SnapshotRecord;
+use crate::history::workspaces;
+use crate::keys;
 use crate::path::{self, check_name, shown};
 use crate::records::{self, DentryRecord, Ended, InodeRecord, LogRecord, ManifestPage, Pin, place};
-use crate::snapshots::SnapshotRecord;
 use crate::steps::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::tree::FormatRecord;
 use crate::types::{FileKind, Ino};
-use crate::{feed, keys, locks, retention, workspaces};
 
 /// The maximum length of the name of a setting, a session, a snapshot or a holder.
 const TEXT_BYTES_MAX: usize = 1000;

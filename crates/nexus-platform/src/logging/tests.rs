@@ -40,4 +40,7 @@ fn a_level_for_a_released_crate_applies_to_its_moved_code() {
     assert!(!levels.would_enable("nexus_app::jobs", &Level::INFO));
     assert!(levels.would_enable("nexus_host::cluster", &Level::INFO));
     assert!(!levels.would_enable("nexus_platform::process", &Level::WARN));
+    let levels = with_moved_code(&"nexus_fs::undo=debug".parse().unwrap());
+    assert!(levels.would_enable("nexus_fs::history::undo", &Level::DEBUG));
+    assert!(!levels.would_enable("nexus_fs::history::log", &Level::DEBUG));
 }

@@ -98,9 +98,9 @@ impl Site {
         let mut backoff = Backoff::new(GATHER, RETRY_MAX);
         loop {
             let pause = match self.pull(&from, backoff.failures() == 0).await {
-                Ok(has_more) => {
+                Ok(had_changes) => {
                     backoff.reset();
-                    if has_more { Duration::ZERO } else { GATHER }
+                    if had_changes { Duration::ZERO } else { GATHER }
                 }
                 Err(error) if error.kind() == Kind::Unavailable => {
                     backoff.failed().min(RECONNECT_MAX)

@@ -1,0 +1,114 @@
+//! The second half of a crossing: a request arrives with paths that are relative to the mounted
+//! directory, and is served in the zone that has it.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use nexus_api::{GetSharing, Operation};
+use nexus_dispatch::requests::{Feed, Watch, WatchStart};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
+use nexus_fs::normalize;
+use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::Guest;
+
+use crate::mounts::feeds;
+use crate::mounts::globs;
+use crate::mounts::idempotency;
+use crate::mounts::mapping::{Mapping, Side};
+use crate::mounts::names;
+use crate::mounts::rules::rule_of;
+use crate::site::Site;
+
+#[compile_once]
+impl Site {
+    pub(crate) async fn serve_guest(
+        &self,
+        caller: &Caller,
+        guest: &Guest,
+        request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        if request.row.group == GetSharing::ROW.group && names::is_peer(&guest.from) {
+            return Err(Error::denied(
+                "the roles in a directory that another cluster shares are managed there; ask its owner",
+            ));
+        }
+        let (directory, top) = (
+            guest.directory,
+            self.state.mounted_directory(guest.directory).await?,
+        );
+        let (home, mut caller) = (Some(guest.from.clone()), caller.clone());
+        if !names::is_peer(&guest.from) {
+            idempotency::unpack(&mut caller);
+        }
+        let mut answer = self.enter(top.clone(), home, caller, request).await?;
+        if let Some(feed) = answer.get_mut::<Box<dyn Feed>>() {
+            let state = Arc::clone(&self.state);
+            feeds::guard(feed, move || {
+                let (state, top) = (Arc::clone(&state), top.clone());
+                async move { Ok(state.mounted_directory(directory).await? == top) }.boxed()
+            });
+        }
+        Ok(answer)
+    }
+
+    /// Serves a request as if the directory `top` were the root. The caller's principal must already
+    /// be confined to it. `home` is the zone or peer that a guest came from.
+    pub(crate) async fn enter(
+        &self,
+        top: String,
+        home: Option<String>,
+        mut caller: Caller,
+        mut request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        let Some(rule) = rule_of(&request) else {
+            return Err(
+                Error::denied("a mount gives access to files only; use a key of the zone")
+                    .with("operation", request.row.name),
+            );
+        };
+        check_watch(&request)?;
+        let mapping = Arc::new(Mapping {
+            outer: "/".to_owned(),
+            // A request that passes on to a further mount has the paths of that mount.
+            inner: if caller.via.is_empty() {
+                top
+            } else {
+                "/".to_owned()
+            },
+            side: Side::Entrance { home },
+            _keeps: Some(Box::new(Arc::clone(&self.node))),
+        });
+        let parts = (rule.parts)(&mut request);
+        for (path, _) in parts.paths {
+            path.truncate(normalize(path)?.len());
+            mapping.inward(path);
+        }
+        for glob in parts.globs {
+            *glob = globs::within(&mapping.inner, glob);
+        }
+        for name in parts.names.into_iter().chain(parts.subject) {
+            mapping.inward_name(name);
+        }
+        for fence in &mut caller.context.fences {
+            let mut resource = fence.resource.to_string();
+            mapping.inward(&mut resource);
+            fence.resource = resource.into();
+        }
+        let answer = self.serve_tree(&caller, request).await;
+        let mut answer = answer.map_err(|error| mapping.error(error))?;
+        (rule.answer)(&mut answer, &mapping)?;
+        Ok(answer)
+    }
+}
+
+/// Refuses a stored cursor, whose position is a revision of the zone that stores it.
+pub(crate) fn check_watch(request: &AnyRequest) -> Result<()> {
+    match request.get::<Watch>().map(|watch| &watch.query.start) {
+        Some(WatchStart::Cursor(_)) => Err(Error::unsupported(
+            "a stored cursor belongs to one zone, and cannot be used in a mounted one; resume \
+             after a revision, or use `nexus watch --mounts`",
+        )),
+        _ => Ok(()),
+    }
+}

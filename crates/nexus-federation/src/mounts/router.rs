@@ -1,0 +1,298 @@
+//! Sends each request to the zone that its paths lead to. The submodules serve the operations that
+//! need more than that.
+
+use std::any::TypeId;
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use futures::{FutureExt, StreamExt, stream};
+use nexus_api::{
+    At, Batch, Copy, ErasePath, FindByMetadata, FindByTag, GetSearchStatus, Glob, Grep,
+    ListDirectory, ListLocks, ListMounts, MakeSymlink, MeasureUsage, Rename, Right, SearchPassages,
+    Undo, Whoami, ZONE_MOUNT,
+};
+use nexus_dispatch::requests::{
+    BeginUpload, Body, ContinueUpload, Feed, FindMissingGlobBase, InBucket, Watch, WriteFile,
+};
+use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Items, Request};
+use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::Context;
+use nexus_types::objects::{DeleteObjects, ListMultiparts, ListObjects};
+
+use crate::mounts::feeds;
+use crate::mounts::mapping::split_resource;
+use crate::mounts::rules::{Rule, rule_of};
+use crate::mounts::space::{Point, Space};
+use crate::transactions::{BatchPart, LocateZones};
+
+mod buckets;
+mod copying;
+mod erasing;
+mod in_turn;
+mod listing;
+mod merging;
+mod recalling;
+mod searching;
+mod undoing;
+mod uploading;
+mod watching;
+
+pub(crate) use listing::CURSOR;
+pub use uploading::upload_state;
+
+/// During a split, a streamed content of up to this size is kept, so that its write can be repeated.
+const REPEATABLE_BYTES_MAX: usize = 4 << 20;
+
+/// Where the paths of a request lead.
+pub(crate) enum Route {
+    Here,
+    Through(Point),
+    /// To several zones, one of which is beyond this mount point.
+    Apart(Point),
+}
+
+pub(crate) fn several_zones(point: &Point) -> Error {
+    point.across(
+        "the paths are in different zones, and this operation works in one zone; copy the files \
+         to one zone first",
+    )
+}
+
+#[derive(Clone, nexus_macros::SendSync)]
+pub(crate) struct Router {
+    pub space: Arc<dyn Space>,
+}
+
+#[compile_once]
+impl Router {
+    pub(crate) fn new(space: Arc<dyn Space>) -> Self {
+        Self { space }
+    }
+
+    pub(crate) async fn route(
+        &self,
+        caller: &Caller,
+        mut request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        if let Some(first) = caller
+            .via
+            .first()
+            .filter(|_| request.get::<Whoami>().is_none())
+        {
+            let point = self.space.point(&caller.context, *first).await?;
+            let answer = point.dispatch_via(caller, request).await?;
+            return self.guarded(&caller.context, point, answer);
+        }
+        let Some(rule) = rule_of(&request).filter(|_| self.space.is_splitting()) else {
+            return self.serve(caller, request).await;
+        };
+        // The directory may become a mount point after the request's paths were located.
+        keep_small_body(&mut request).await?;
+        let again = (rule.duplicate)(&request);
+        match (self.serve(caller, request).await, again) {
+            (Err(error), Some(again)) if error.fact(ZONE_MOUNT).is_some() => {
+                self.serve(caller, again).await
+            }
+            (answer, _) => answer,
+        }
+    }
+
+    fn serve<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        macro_rules! special {
+            ($($type:ty => $method:ident,)*) => {$(
+                if request.operation() == TypeId::of::<$type>() {
+                    let answer = self.$method(caller, request.into_inner::<$type>());
+                    return Box::pin(answer.map(|answer| answer.map(AnyAnswer::new)));
+                }
+            )*};
+        }
+        special! {
+            ListDirectory => list,
+            MeasureUsage => usage,
+            ListMounts => list_mounts,
+            ListLocks => in_turn,
+            FindByTag => in_turn,
+            FindByMetadata => in_turn,
+            Items<Glob> => glob,
+            Items<Grep> => grep,
+            FindMissingGlobBase => missing_glob_base,
+            SearchPassages => search,
+            GetSearchStatus => search_status,
+            nexus_api::Recall => recall,
+            nexus_api::Remember => remember,
+            Copy => copy,
+            LocateZones => locate_zones,
+            BatchPart => batch_part,
+            MakeSymlink => symlink,
+            Undo => undo,
+            ErasePath => erase,
+            nexus_api::Sync => sync,
+            Watch => watch,
+            BeginUpload => begin_upload,
+            ContinueUpload => continue_upload,
+            InBucket<ListObjects> => list_objects,
+            InBucket<DeleteObjects> => delete_objects,
+            InBucket<ListMultiparts> => list_multiparts,
+        }
+        Box::pin(self.forward(caller, request))
+    }
+
+    /// Sends a request to the one zone that all its paths lead to.
+    async fn forward(&self, caller: &Caller, mut request: AnyRequest) -> Result<AnyAnswer> {
+        let Some(rule) = rule_of(&request) else {
+            self.check_stays(&caller.context, &mut request).await?;
+            return self.space.own().dispatch(caller, request).await;
+        };
+        self.descend_keys(&caller.context, &mut request).await?;
+        match self.locate(&caller.context, rule, &mut request).await? {
+            Route::Through(point) => point.dispatch(caller, request).await,
+            Route::Here => self.space.own().dispatch(caller, request).await,
+            Route::Apart(_)
+                if request.get::<Batch>().is_some() || request.get::<Rename>().is_some() =>
+            {
+                self.across_zones(caller, request).await
+            }
+            Route::Apart(point) => Err(several_zones(&point)),
+        }
+    }
+
+    /// Finds the route of a request. If that is one mount point, the paths become relative to it.
+    pub(crate) async fn locate(
+        &self,
+        who: &Context,
+        rule: &Rule,
+        request: &mut AnyRequest,
+    ) -> Result<Route> {
+        let is_change = request.row.right != Right::Read;
+        let parts = (rule.parts)(request);
+        if let Some(resource) = parts.resource {
+            let Some((inner, ino)) = split_resource(resource) else {
+                return Ok(Route::Here);
+            };
+            resource.truncate(inner.len());
+            return self.space.point(who, ino).await.map(Route::Through);
+        }
+        let (mut found, mut stays, mut rests) = (None::<Point>, false, Vec::new());
+        for (path, enters) in parts.paths {
+            match self.space.locate(who, path, &parts.at, enters).await? {
+                Some((point, rest)) => {
+                    stays |= found.is_some_and(|other| other.mount.ino != point.mount.ino);
+                    found = Some(point);
+                    rests.push((path, rest));
+                }
+                None => stays = true,
+            }
+        }
+        match found {
+            Some(point) if stays => Ok(Route::Apart(point)),
+            None if is_change => check_fences(who).map(|()| Route::Here),
+            found => {
+                rests.into_iter().for_each(|(path, rest)| *path = rest);
+                Ok(found.map_or(Route::Here, Route::Through))
+            }
+        }
+    }
+
+    /// Refuses an operation that does not cross mounts if it names a mounted path. It would
+    /// otherwise apply to the empty mount point, and a hook or webhook would never be called.
+    async fn check_stays(&self, who: &Context, request: &mut AnyRequest) -> Result<()> {
+        let mut paths = watching::patterns_of(request);
+        paths.extend(request.path_within("/").map(str::to_owned));
+        for path in paths {
+            if let Some((point, _)) = self.space.locate(who, &path, &At::latest(), true).await? {
+                return Err(point.not_reached(request));
+            }
+        }
+        Ok(())
+    }
+
+    /// If the response is a change feed, makes it end when the caller may no longer pass the mount
+    /// point as before.
+    fn guarded(&self, who: &Context, point: Point, mut answer: AnyAnswer) -> Result<AnyAnswer> {
+        if let Some(feed) = answer.get_mut::<Box<dyn Feed>>() {
+            let before = Arc::new((point.passage.groups(who)?, point, who.clone(), self.clone()));
+            feeds::guard(feed, move || {
+                let before = Arc::clone(&before);
+                Box::pin(async move {
+                    let (groups, point, who, router) = &*before;
+                    let now = router.space.point(who, point.mount.ino).await?;
+                    Ok(now.path == point.path && now.passage.groups(who)? == *groups)
+                })
+            });
+        }
+        Ok(answer)
+    }
+
+    /// Returns the mount points below a directory. There are none if it cannot be read, because the
+    /// request on the directory itself reports that.
+    async fn below(&self, who: &Context, path: &str, at: &At) -> Result<(String, Vec<Point>)> {
+        use nexus_kernel::Kind::{Corrupt, Unavailable};
+        if self.space.locate(who, path, at, true).await?.is_some() {
+            return Ok((path.to_owned(), Vec::new()));
+        }
+        match self.space.below(who, path, at).await {
+            Err(error) if !matches!(error.kind(), Unavailable | Corrupt) => {
+                Ok((path.to_owned(), Vec::new()))
+            }
+            found => found,
+        }
+    }
+}
+
+impl Router {
+    /// Sends a request to the zone that its paths lead to, without descending into mounts below them.
+    async fn in_one_zone<R: Request>(&self, caller: &Caller, request: R) -> Result<R::Answer> {
+        Ok(self
+            .forward(caller, AnyRequest::new(request))
+            .await?
+            .into_inner())
+    }
+
+    /// Serves a request that is one of several that serve the caller's.
+    pub(crate) async fn call<R: Request>(&self, who: &Context, request: R) -> Result<R::Answer> {
+        let caller = Caller::new(who.clone());
+        Ok(self
+            .serve(&caller, AnyRequest::new(request))
+            .await?
+            .into_inner())
+    }
+}
+
+/// Refuses a change in this zone that is fenced by a lock of a mounted zone.
+fn check_fences(who: &Context) -> Result<()> {
+    if who
+        .fences
+        .iter()
+        .all(|fence| split_resource(&fence.resource).is_none())
+    {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "a lock fences only changes in its own zone; lock a path in the same zone",
+    )
+    .with(ZONE_MOUNT, true))
+}
+
+/// Reads the streamed content of a write into memory if it is small.
+async fn keep_small_body(request: &mut AnyRequest) -> Result<()> {
+    let Some(body) = request.get_mut::<WriteFile>().map(|write| &mut write.body) else {
+        return Ok(());
+    };
+    let Body::Streamed(pieces) = body else {
+        return Ok(());
+    };
+    let mut start = BytesMut::new();
+    while start.len() <= REPEATABLE_BYTES_MAX {
+        match pieces.next().await.transpose()? {
+            Some(piece) => start.extend_from_slice(&piece),
+            None => {
+                *body = Body::Whole(start.freeze());
+                return Ok(());
+            }
+        }
+    }
+    let rest = std::mem::replace(pieces, Box::pin(stream::empty()));
+    *pieces = Box::pin(stream::iter([Ok(start.freeze())]).chain(rest));
+    Ok(())
+}

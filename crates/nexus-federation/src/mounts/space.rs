@@ -1,0 +1,212 @@
+//! A tree with mount points, and what happens to a request at one of them.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use async_trait::async_trait;
+use nexus_api::{At, ExplainAccess, Right, ZONE_MOUNT};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
+use nexus_fs::Session;
+use nexus_kernel::{Error, Outcome, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::{Context, Fence};
+
+use crate::mounts::mapping::{Mapping, Side, split_resource};
+use crate::mounts::rules::rule_of;
+use crate::records::{MountRecord, Target};
+use crate::site::Site;
+
+/// A tree that a caller sees: a zone, or a composed root. Its methods return only the mount points
+/// that the caller may see.
+#[async_trait]
+pub(crate) trait Space: Send + Sync + 'static {
+    /// Returns the dispatcher for the part of the tree that is not mounted.
+    fn own(&self) -> &dyn Dispatcher;
+
+    /// Returns the zone that stores the tree's mounts.
+    fn site(&self) -> &Site;
+
+    /// Returns the caller's handle on its home zone.
+    fn home(&self, who: &Context) -> Session;
+
+    /// Returns whether a directory is about to be replaced by a mount point.
+    fn is_splitting(&self) -> bool {
+        false
+    }
+
+    /// Returns the mount point that a path passes through, and the path below it.
+    async fn locate(
+        &self,
+        who: &Context,
+        path: &str,
+        at: &At,
+        enters: bool,
+    ) -> Result<Option<(Point, String)>>;
+
+    /// Returns the resolved path of a directory, and the mount points below it in listing order.
+    async fn below(&self, who: &Context, path: &str, at: &At) -> Result<(String, Vec<Point>)>;
+
+    /// Returns the mount point with this inode number.
+    async fn point(&self, who: &Context, ino: u64) -> Result<Point>;
+}
+
+/// Carries requests from a mount point to the mounted directory.
+#[async_trait]
+pub(crate) trait Passage: Send + Sync + 'static {
+    /// Sends a request whose paths are relative to the mounted directory.
+    async fn send(&self, point: &Point, caller: Caller, request: AnyRequest) -> Result<AnyAnswer>;
+
+    /// Resolves the subject of a role, as a user of the mounting zone typed it, to `kind:id`.
+    async fn full_name(&self, name: &str) -> Result<String>;
+
+    /// Returns the groups that the named user or agent would take through a mount.
+    async fn groups_of(&self, name: &str) -> Result<Vec<String>>;
+
+    /// Returns the groups that the caller takes through a mount.
+    fn groups(&self, who: &Context) -> Result<Vec<String>>;
+
+    /// Returns whether the mounted files may be on another node of this cluster, now or later.
+    fn may_leave_node(&self, mount: &MountRecord) -> bool;
+}
+
+/// A mount point.
+#[derive(Clone, nexus_macros::SendSync)]
+pub(crate) struct Point {
+    pub path: String,
+    pub mount: Arc<MountRecord>,
+    pub passage: Arc<dyn Passage>,
+}
+
+#[compile_once]
+impl Point {
+    /// Sends a request whose paths are relative to the mounted directory. The response has the
+    /// caller's paths.
+    pub(crate) async fn dispatch(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
+        let mapping = self.mapping(self.path.clone(), Some(self.mount.ino));
+        let mut caller = caller.clone();
+        match request.row.right {
+            Right::Read => caller.context.fences.clear(),
+            _ => caller
+                .context
+                .fences
+                .iter_mut()
+                .try_for_each(|fence| self.pass_fence(fence))?,
+        }
+        self.send(mapping, caller, request).await
+    }
+
+    /// Sends the request of a caller that named this mount first in [`Caller::via`].
+    pub(crate) async fn dispatch_via(
+        &self,
+        caller: &Caller,
+        request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        let mut caller = caller.clone();
+        caller.via.remove(0);
+        self.send(self.mapping("/".to_owned(), None), caller, request)
+            .await
+    }
+
+    fn mapping(&self, outer: String, ino: Option<u64>) -> Arc<Mapping> {
+        let target = self.mount.label();
+        Arc::new(Mapping {
+            outer,
+            inner: "/".to_owned(),
+            side: Side::MountPoint { target, ino },
+            _keeps: None,
+        })
+    }
+
+    async fn send(
+        &self,
+        mapping: Arc<Mapping>,
+        caller: Caller,
+        mut request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        let rule = rule_of(&request).ok_or_else(|| self.not_reached(&request))?;
+        if let (Some(why), Target::Zone(_)) =
+            (request.get_mut::<ExplainAccess>(), &self.mount.target)
+        {
+            // The mounted zone reports a name that is wrong, or that only it knows.
+            let groups = self.passage.groups_of(&why.subject).await;
+            why.groups.extend(groups.unwrap_or_default());
+        }
+        let mut parts = (rule.parts)(&mut request);
+        if let Some(subject) = parts
+            .subject
+            .take()
+            .filter(|_| self.mount.label().is_some())
+        {
+            *subject = self.passage.full_name(subject).await?;
+            parts.names.push(subject);
+        }
+        parts
+            .names
+            .into_iter()
+            .for_each(|name| mapping.inward_name(name));
+        let is_relaxed = parts.is_relaxed;
+        let answer = self.passage.send(self, caller, request).await;
+        let is_refused = |error: &Error| error.outcome() == Outcome::NotApplied;
+        if is_relaxed && !answer.as_ref().is_err_and(is_refused) {
+            self.mount
+                .relaxed_writes
+                .made
+                .fetch_add(1, Ordering::AcqRel);
+        }
+        let mut answer = answer.map_err(|error| mapping.error(error))?;
+        (rule.answer)(&mut answer, &mapping)?;
+        Ok(answer)
+    }
+
+    /// Rewrites a fence for the mounted zone. A commit can check only the leases of its own zone.
+    fn pass_fence(&self, fence: &mut Fence) -> Result<()> {
+        let mut resource = fence.resource.to_string();
+        match split_resource(&fence.resource) {
+            Some((inner, point)) if point == self.mount.ino => inner.clone_into(&mut resource),
+            _ if crate::mounts::mapping::rebase(&mut resource, &self.path, "/") => {}
+            _ => {
+                return Err(self.across(
+                    "a lock fences only changes in its own zone; lock a path in the same zone",
+                ));
+            }
+        }
+        fence.resource = resource.into();
+        Ok(())
+    }
+
+    /// Returns the error for an operation that would have to be atomic across this mount.
+    pub(crate) fn across(&self, message: &'static str) -> Error {
+        Error::unsupported(message).with(ZONE_MOUNT, &self.path)
+    }
+
+    /// Returns the error for an operation that does not cross mounts.
+    pub(crate) fn not_reached(&self, request: &AnyRequest) -> Error {
+        self.across(
+            "the path is in a mounted zone, which this operation does not reach; run it in that \
+             zone, whose name `nexus zones mounts` shows",
+        )
+        .with("operation", request.row.name)
+    }
+}
+
+impl Point {
+    /// Like [`dispatch`](Self::dispatch), for a request that is one of several that serve the caller's.
+    pub(crate) async fn call<R: Request>(&self, who: &Context, request: R) -> Result<R::Answer> {
+        let caller = Caller::new(who.clone());
+        Ok(self
+            .dispatch(&caller, AnyRequest::new(request))
+            .await?
+            .into_inner())
+    }
+}
+
+/// Returns the point in history at which a walk continues in a mounted zone. A time crosses a
+/// mount, but a revision or a snapshot belongs to one zone.
+pub(crate) fn at_beyond(at: &At) -> Option<At> {
+    match nexus_fs::At::try_from(at).ok()? {
+        nexus_fs::At::Latest | nexus_fs::At::AtLeast(_) => Some(At::latest()),
+        nexus_fs::At::Time(_) | nexus_fs::At::Ago(_) => Some(at.clone()),
+        nexus_fs::At::Snapshot(name) if &*name == "yesterday" => Some("24h".into()),
+        _ => None,
+    }
+}

@@ -1,0 +1,363 @@
+//! Turns a directory into a zone: creates the zone, moves the files and roles, and mounts it.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use nexus_api::{Restrict, Role, Share, SplitZone, Unshare, ZoneSplit};
+use nexus_dispatch::AnyRequest;
+use nexus_fs::{Ino, PausedSplit, Split};
+use nexus_kernel::{Error, Kind, Outcome, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::Context;
+use nexus_service_api::guest::{self, EVERYONE};
+use nexus_services::task::run_to_completion;
+
+use crate::mounts::managing::Action;
+use crate::mounts::mounting::Place;
+use crate::mounts::names;
+use crate::records::{MountRecord, ReferenceKind, SplitRecord, Target};
+use crate::site::{Site, no_such_zone};
+use crate::transport::calls::{Call, RootCall, not_applied};
+use crate::transport::sent::{Proto, SentContext};
+
+/// The new zone reaches the revision of the old one by empty commits, unless it is further behind
+/// than this.
+const EMPTY_COMMITS_MAX: u64 = 50_000;
+/// How often, and at what interval, a split waits for files that are open for writing.
+const PAUSES_MAX: usize = 10;
+const PAUSE_AGAIN_AFTER: Duration = Duration::from_millis(500);
+/// The maximum number of symbolic links that a warning names.
+const NAMED_MAX: usize = 10;
+
+/// A request that may take access away.
+pub(crate) struct Narrowing {
+    /// The subject that loses access, or `None` for a restriction.
+    subject: Option<String>,
+}
+
+impl Narrowing {
+    pub(crate) fn of(request: &AnyRequest) -> Option<Self> {
+        let denial = request
+            .get::<Share>()
+            .filter(|share| share.role == Role::Denied);
+        let subject = denial.map(|share| &share.with);
+        let subject = subject.or_else(|| request.get::<Unshare>().map(|unshare| &unshare.with));
+        let restricts = request
+            .get::<Restrict>()
+            .is_some_and(|restrict| !restrict.lift);
+        (subject.is_some() || restricts).then(|| Self {
+            subject: subject.cloned(),
+        })
+    }
+}
+
+#[compile_once]
+impl Site {
+    /// Turns a directory into a zone, and mounts that zone in its place.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` unless the caller administers the root zone, `AlreadyExists` if the name is
+    /// taken, and the errors of [`Split`]. After a failure the directory is unchanged.
+    pub async fn split(self, who: Context, request: SplitZone) -> Result<ZoneSplit> {
+        run_to_completion(async move {
+            self.check_root_administrator(&who).await?;
+            let who = Context {
+                deadline: None,
+                fences: Vec::new(),
+                ..who
+            };
+            self.manage(&who, &request.path, Action::Split { name: request.name })
+                .await
+        })
+        .await
+    }
+
+    /// Refuses to split a directory of which a part is mounted elsewhere, because that mount names
+    /// an inode of this zone.
+    async fn check_not_mounted_elsewhere(&self, top: Ino) -> Result<()> {
+        for reference in self.state.references.all().values() {
+            let way = self.state.zone.places().way_to(reference.directory).await?;
+            if let Some((path, _)) = way.filter(|(_, chain)| chain.contains(&top.0)) {
+                return Err(Error::conflict(
+                    "a directory that is mounted or shared elsewhere cannot move to another zone; \
+                     end that share first, see `nexus zones shares`",
+                )
+                .with("path", path));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the zone that this one was split off from, while that zone still mounts it.
+    pub(crate) async fn split_from(&self) -> Result<Vec<(String, SplitRecord)>> {
+        let mut parents = Vec::new();
+        for reference in self.state.references.all().values() {
+            if let (ReferenceKind::Local, Some(home)) = (&reference.kind, &reference.holder)
+                && reference.directory == Ino::ROOT.0
+                && !self.state.is_shared()
+            {
+                let reference = reference.id.clone();
+                if let Some(Some(split)) = self.try_call(home, Call::SplitOf { reference }).await? {
+                    parents.push((home.clone(), split));
+                }
+            }
+        }
+        Ok(parents)
+    }
+
+    /// After access was taken away in a zone that a split made, closes that zone's earlier history,
+    /// which stayed in its parent, to the same subject.
+    pub(crate) async fn narrow_history(&self, who: &Context, narrowing: Narrowing) -> Result<()> {
+        let narrowed = async {
+            for (parent, split) in self.split_from().await? {
+                self.narrow_in(who, &parent, split.former, &narrowing)
+                    .await?;
+            }
+            Ok(())
+        };
+        narrowed.await.map_err(Error::outcome_unknown)
+    }
+
+    async fn narrow_in(
+        &self,
+        who: &Context,
+        home: &str,
+        former: u64,
+        narrowing: &Narrowing,
+    ) -> Result<()> {
+        let close = |subject| {
+            let who = SentContext(Context {
+                fences: Vec::new(),
+                ..who.clone()
+            });
+            self.call(
+                home,
+                Call::CloseHistory {
+                    who,
+                    former,
+                    subject,
+                },
+            )
+        };
+        let subject = match narrowing.subject.as_deref() {
+            None => return close(None).await,
+            Some("everyone") => return Ok(()),
+            Some(name) => self.state.shares.full_name(name).await?,
+        };
+        let Some((from, id)) = subject.split_once(':').and_then(|(_, id)| guest::split(id)) else {
+            return Ok(());
+        };
+        if from == home && id == EVERYONE {
+            return close(None).await;
+        }
+        let at_home = names::of_actor(&subject, |whole| {
+            if from == home { id } else { whole }.to_owned()
+        });
+        close(Some(at_home)).await
+    }
+
+    /// Denies a subject the history of a directory that was split off, or restricts that history.
+    pub(crate) async fn close_history(
+        &self,
+        who: Context,
+        former: u64,
+        subject: Option<String>,
+    ) -> Result<()> {
+        let shares = &self.state.shares;
+        match subject {
+            Some(subject) => {
+                shares
+                    .set_role(&who, (former, &subject, Role::Denied), true)
+                    .await
+            }
+            None => shares.restrict_former(former).await,
+        }
+    }
+}
+
+#[compile_once]
+impl Place {
+    pub(crate) async fn split(&self, name: Option<String>) -> Result<ZoneSplit> {
+        let _busy = self.site.state.mark_busy();
+        let top = self
+            .site
+            .state
+            .files(&self.who)
+            .check_split(&self.path)
+            .await?;
+        self.site.check_not_mounted_elsewhere(top).await?;
+        let name = name.unwrap_or_else(|| name_after(&self.written));
+        if name.is_empty() {
+            return Err(Error::invalid(
+                "no zone name can be made from this directory's name; give one with --name",
+            ));
+        }
+        let mount = self
+            .new_mount(Target::Zone(name.clone()), "/".to_owned(), false)
+            .await?;
+        let create = RootCall::CreateZone { name: name.clone() };
+        let key = match self.site.call_root(create).await {
+            Ok(Proto(key)) => key,
+            Err(error) if error.outcome() == Outcome::Unknown => {
+                return Err(error.with("unfinished_zone", name));
+            }
+            Err(error) => return Err(error),
+        };
+        let state = &self.site.state;
+        let _in_progress = state.begin(mount.ino);
+        state.splits.fetch_add(1, Ordering::AcqRel);
+        let moved = self.move_into(&name, top, &mount).await;
+        state.splits.fetch_sub(1, Ordering::AcqRel);
+        let (entries, warnings) = match moved {
+            Ok(moved) => moved,
+            Err(error) if error.outcome() == Outcome::Unknown => return Err(error),
+            Err(error) => {
+                let error = self.site.abandon(&self.who, &mount, error).await;
+                let destroy = RootCall::DestroyZone { name: name.clone() };
+                return Err(match self.site.call_root(destroy).await {
+                    Ok(()) => error,
+                    Err(_) => error.with("unfinished_zone", name),
+                });
+            }
+        };
+        let mount = self.describe(&mount);
+        Ok(ZoneSplit {
+            mount,
+            key,
+            entries,
+            warnings,
+        })
+    }
+
+    /// Opens the empty zone `name` on this node, at a revision that is close to that of this zone.
+    async fn open_target(&self, name: &str) -> Result<Site> {
+        let (site, files) = (&self.site, self.site.state.files(&self.who));
+        loop {
+            let target = site
+                .node
+                .site(name)
+                .await?
+                .ok_or_else(|| no_such_zone(name))?;
+            let reached = target.state.files(&Context::system()).revision().await?;
+            if reached.0 + EMPTY_COMMITS_MAX >= files.revision().await?.0 {
+                return Ok(target);
+            }
+            drop(target);
+            let name = name.to_owned();
+            site.call_root::<()>(RootCall::SkipRevisions { name })
+                .await?;
+        }
+    }
+
+    /// Moves the directory into the empty zone `name`. Returns the number of entries, and warnings.
+    async fn move_into(
+        &self,
+        name: &str,
+        top: Ino,
+        mount: &MountRecord,
+    ) -> Result<(u64, Vec<String>)> {
+        let (site, state) = (&self.site, &self.site.state);
+        let (files, system) = (state.files(&self.who), Context::system());
+        let target = self.open_target(name).await?;
+        let _busy = target.state.mark_busy();
+        {
+            let topology = site.lock_topology().await?;
+            state.add_mount(&self.who, mount.clone()).await?;
+            site.check_no_cycle(name, true).await?;
+            // Whether or not the reference was added, the directory is still unchanged.
+            self.attach_to(name, mount, Ino::ROOT.0)
+                .await
+                .map_err(not_applied)?;
+            topology.confirm().await?;
+        }
+        if target.state.references.get(&mount.reference).is_none() {
+            return Err(Error::unavailable(
+                "the new zone was moved or replaced during the split; try again",
+            ));
+        }
+        let home = state.name.clone();
+        let rename = move |actor: &str| names::of_actor(actor, |id| names::abroad(&home, id));
+        let mut split = Split::new(files, top, target.state.files(&system), rename);
+        split.copy().await?;
+        let mut attempt = 0;
+        loop {
+            attempt += 1;
+            split.copy().await?;
+            match split.pause().await {
+                Err(error) if error.kind() == Kind::Conflict && attempt < PAUSES_MAX => {}
+                paused => break self.complete(paused?, &target, top, mount).await?,
+            }
+            tokio::time::sleep(PAUSE_AGAIN_AFTER).await;
+        }
+        Ok((split.entries() as u64, warnings(&split, &self.written)))
+    }
+
+    /// Copies the roles, and replaces the directory with the mount point.
+    async fn complete(
+        &self,
+        paused: PausedSplit<'_>,
+        target: &Site,
+        top: Ino,
+        mount: &MountRecord,
+    ) -> Result<()> {
+        let state = &self.site.state;
+        self.site.check_not_mounted_elsewhere(top).await?;
+        let way = state.zone.places().way_to(top.0).await?;
+        let (_, chain) =
+            way.ok_or_else(|| Error::conflict("the directory was removed during the split"))?;
+        let roles = state.shares.roles_for_split(&chain)?;
+        let with_roles = roles.inodes();
+        let copies = paused.copies_of(&|ino| with_roles.contains(&ino)).await?;
+        let rename = |id: &str| names::abroad(&state.name, id);
+        target
+            .state
+            .shares
+            .adopt_roles(&state.name, &roles, &copies, &rename)
+            .await?;
+        state
+            .shares
+            .keep_mount_point_visible(mount.ino, &roles, &copies)
+            .await?;
+        let split = Some(SplitRecord {
+            former: top.0,
+            revision: paused.revision.0,
+        });
+        state
+            .change_mount(&self.who, mount.ino, |mount| mount.split = split)
+            .await?;
+        paused.replace(Ino(mount.ino)).await
+    }
+}
+
+/// Derives a zone's name from the name of a directory.
+fn name_after(path: &str) -> String {
+    let name = path.rsplit('/').next().unwrap_or_default().to_lowercase();
+    let words = name.split(|c: char| !c.is_ascii_alphanumeric());
+    words
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join("-")
+}
+
+fn warnings(split: &Split, path: &str) -> Vec<String> {
+    let mut warnings = vec![format!(
+        "the hooks, workflows, webhooks, retention policies, locks, public links and memories of the \
+         old zone no longer apply below {path}, and its earlier snapshots, forks and operations \
+         cannot be restored, merged or undone there"
+    )];
+    let links = split.outward_links();
+    if !links.is_empty() {
+        let named: Vec<_> = links
+            .iter()
+            .take(NAMED_MAX)
+            .map(|link| [path, link].concat())
+            .collect();
+        warnings.push(format!(
+            "{} symbolic links lead out of the new zone, and only a FUSE mount follows them: {}",
+            links.len(),
+            named.join(", ")
+        ));
+    }
+    warnings
+}

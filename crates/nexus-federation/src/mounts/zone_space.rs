@@ -1,0 +1,238 @@
+//! A zone's own tree as a [`Space`], and the passage from its mount points to their targets.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_api::{At, Retry, Right, Rights};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
+use nexus_fs::{At as When, Ino, MountPoint, Session};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::guest::{EVERYONE, mount_ended};
+use nexus_service_api::{Context, Principal, join_prefixes};
+use tokio::time::Instant;
+
+use crate::mounts::idempotency;
+use crate::mounts::space::{Passage, Point, Space, at_beyond};
+use crate::records::{MountRecord, Reference, ReferenceKind, Target};
+use crate::site::{Located, Site};
+use crate::transactions::{LocateZones, is_preparation};
+use crate::transport::claim::{Claim, common_prefixes};
+
+impl Site {
+    /// Returns the reference through which a guest from the zone `home` enters, and counts the request.
+    pub(crate) fn admit_through(&self, home: &str, reference: &str) -> Result<Arc<Reference>> {
+        let reference = self.state.references.get(reference).filter(|it| {
+            matches!(it.kind, ReferenceKind::Local) && it.holder.as_deref() == Some(home)
+        });
+        let reference = reference.ok_or_else(mount_ended)?;
+        self.node.admit().map(|()| reference)
+    }
+
+    fn point_at(&self, point: MountPoint) -> Result<Point> {
+        let mount = self.state.mount(point.ino.0);
+        Ok(Point {
+            mount: mount.ok_or_else(|| mount_ended().with("path", &point.path))?,
+            path: point.path,
+            passage: Arc::new(self.clone()),
+        })
+    }
+}
+
+#[async_trait]
+impl Space for Site {
+    fn own(&self) -> &dyn Dispatcher {
+        &*self.own
+    }
+
+    fn site(&self) -> &Site {
+        self
+    }
+
+    fn home(&self, who: &Context) -> Session {
+        self.state.files(who)
+    }
+
+    fn is_splitting(&self) -> bool {
+        self.state.is_splitting()
+    }
+
+    /// A revision belongs to the zone that the path leads to now, unless it is from before the split
+    /// that made the mount. A time uses the mount points of that time where there were any.
+    async fn locate(
+        &self,
+        who: &Context,
+        path: &str,
+        at: &At,
+        enters: bool,
+    ) -> Result<Option<(Point, String)>> {
+        let files = self.state.files(who);
+        let when = At::clone(
+            at_beyond(at)
+                .filter(|it| !it.is_latest())
+                .as_ref()
+                .unwrap_or(at),
+        );
+        let Ok(when) = When::try_from(&when) else {
+            return Ok(None);
+        };
+        let is_time = matches!(when, When::Time(_) | When::Ago(_));
+        if is_time && let Some((point, rest)) = files.mount_on(path, when.clone(), enters).await? {
+            return Ok(Some((self.point_at(point)?, rest)));
+        }
+        let Some((point, rest)) = files.mount_on(path, When::Latest, enters).await? else {
+            return Ok(None);
+        };
+        let split = self.state.mount(point.ino.0).and_then(|mount| mount.split);
+        let is_own = match when {
+            When::Snapshot(_) => true,
+            When::Revision(revision) | When::Operation(revision) => {
+                split.is_some_and(|split| revision.0 <= split.revision)
+            }
+            _ => is_time && files.lstat(&point.path, when).await.is_ok(),
+        };
+        Ok(if is_own {
+            None
+        } else {
+            Some((self.point_at(point)?, rest))
+        })
+    }
+
+    async fn below(&self, who: &Context, path: &str, at: &At) -> Result<(String, Vec<Point>)> {
+        let Some(at) = at_beyond(at) else {
+            return Ok((path.to_owned(), Vec::new()));
+        };
+        let files = self.state.files(who);
+        let (top, points) = files.mounts_below(path, When::try_from(&at)?).await?;
+        let points = points
+            .into_iter()
+            .filter_map(|point| self.point_at(point).ok());
+        Ok((top, points.collect()))
+    }
+
+    async fn point(&self, who: &Context, ino: u64) -> Result<Point> {
+        // Hidden, removed and ended mounts look alike, so that numbers cannot be probed.
+        match self.state.files(who).mount_point(Ino(ino)).await {
+            Ok(point) if self.state.mount(ino).is_some() => self.point_at(point),
+            Err(error) if error.kind() != nexus_kernel::Kind::NotFound => Err(error),
+            _ => Err(mount_ended()),
+        }
+    }
+}
+
+#[async_trait]
+impl Passage for Site {
+    async fn send(
+        &self,
+        point: &Point,
+        mut caller: Caller,
+        request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        let (state, mount) = (&self.state, &point.mount);
+        caller
+            .context
+            .principal
+            .check_in_force(|| state.clock.now())?;
+        let only_commits =
+            request.policy.retry == Retry::WithKey && request.row.right != Right::Read;
+        if mount.target != Target::Here {
+            state.check_not_shared()?;
+            // A commit beyond the mount proves nothing about this zone's keys and roles.
+            if only_commits && !is_preparation(&request) {
+                self.node.confirm_since(Instant::now()).await?;
+            }
+        }
+        match &mount.target {
+            Target::Zone(name) => {
+                if request.row.right != Right::Read {
+                    self.node.await_mode(name).await;
+                }
+                let claim = Claim::of(&state.shares, &caller.context, point)?;
+                idempotency::shorten(&mut caller);
+                let is_plan = request.get::<LocateZones>().is_some();
+
+                let locating = match is_plan || only_commits {
+                    true => self.node.locate_unconfirmed(name),
+                    false => self.node.locate(name),
+                };
+                let target = match locating.await? {
+                    Located::Here(target) => target,
+                    Located::Elsewhere => {
+                        return Box::pin(self.forward_to_member(
+                            name,
+                            &mount.reference,
+                            claim,
+                            caller,
+                            request,
+                        ))
+                        .await;
+                    }
+                    Located::Missing => return Err(mount_ended()),
+                };
+                let serving = async {
+                    let reference = target.admit_through(&state.name, &mount.reference)?;
+                    claim
+                        .admit(&target.state, &reference, &mut caller.context)
+                        .await?;
+                    target.dispatch(&caller, request).await
+                };
+                match is_plan || only_commits {
+                    true => target.confirming(is_plan, Box::pin(serving)).await,
+                    false => serving.await,
+                }
+            }
+            Target::Peer(name) => {
+                let claim = Claim::of(&state.shares, &caller.context, point)?;
+                self.peer(name)?
+                    .forward(mount, &claim, caller, request)
+                    .await
+            }
+            Target::Here => {
+                let who = confined(&caller.context.principal, &mount.directory, mount.read_only)?;
+                caller.context.principal = Arc::new(who);
+                self.enter(mount.directory.clone(), None, caller, request)
+                    .await
+            }
+        }
+    }
+
+    async fn full_name(&self, name: &str) -> Result<String> {
+        match name {
+            "everyone" => Ok(format!("group:{EVERYONE}")),
+            _ if name.trim_start_matches("group:").starts_with('+') => {
+                Ok(format!("group:{}", name.trim_start_matches("group:")))
+            }
+            _ => self.state.shares.full_name(name).await,
+        }
+    }
+
+    async fn groups_of(&self, name: &str) -> Result<Vec<String>> {
+        self.state.shares.groups_abroad(name).await
+    }
+
+    fn groups(&self, who: &Context) -> Result<Vec<String>> {
+        crate::transport::claim::groups(&self.state.shares, &who.principal)
+    }
+
+    fn may_leave_node(&self, mount: &MountRecord) -> bool {
+        !matches!(mount.target, Target::Peer(_)) && self.has_members()
+    }
+}
+
+/// Returns the same principal, limited to one directory of its zone.
+fn confined(who: &Principal, directory: &str, read_only: bool) -> Result<Principal> {
+    let prefixes = common_prefixes(who, directory);
+    if prefixes.is_empty() {
+        return Err(Error::denied(
+            "the directory is outside this key's prefix; ask an administrator for a wider key",
+        ));
+    }
+    Ok(Principal {
+        prefix: join_prefixes(&prefixes),
+        rights: if read_only {
+            Rights::ReadOnly
+        } else {
+            who.rights
+        },
+        ..who.clone()
+    })
+}

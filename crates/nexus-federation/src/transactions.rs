@@ -1,0 +1,93 @@
+//! Batches and renames that span zones, with two-phase commit.
+//!
+//! The zones are taken in the order of their names. All but the last prepare their parts. The last
+//! commits its part together with the decision, and the others then apply theirs. The coordinator
+//! stores nothing: a zone that is left with a part asks the deciding zone for the outcome.
+//!
+//! This file has the messages. Members of different versions exchange them, so they must keep their
+//! form.
+
+use nexus_api::{Batch, BatchChanged, Operation, Policy, Right, Routing, Row, Verb};
+use nexus_dispatch::{AnyRequest, Request};
+use nexus_fs::across_zones::{Phase, Transfer};
+use serde::{Deserialize, Serialize};
+
+use crate::transport::sent::Proto;
+
+mod coordinator;
+mod participant;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+/// Finds the zone of each path. The flag says whether a mount point or link at its end is entered.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct LocateZones(pub Vec<(String, bool)>);
+
+/// The zone that a path leads to.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Destination {
+    zone: String,
+    /// The inodes of the mount points on the way, outermost first.
+    route: Vec<u64>,
+    epoch: u64,
+}
+
+/// The steps of a transaction that are in one zone.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct BatchPart {
+    zone: String,
+    pub(crate) batch: Proto<Batch>,
+    /// For each step, the half of a move between zones that it is.
+    pub transfers: Vec<Option<Transfer>>,
+    /// What the zone does with the steps.
+    pub phase: Phase,
+}
+
+impl BatchPart {
+    /// Returns the steps as a batch.
+    #[must_use]
+    pub const fn batch(&self) -> &Batch {
+        &self.batch.0
+    }
+}
+
+/// The calls that end a transaction. All can be repeated.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum TransactionCall {
+    /// Applies or aborts a prepared part, and returns its revision.
+    Finish { id: String, commits: bool },
+    /// Ends the zone's part durably, if it has one that this zone decides.
+    Resolve { decider: String },
+    /// Returns whether the transaction has committed, and otherwise aborts it.
+    Outcome { id: String, participant: String },
+}
+
+impl Operation for LocateZones {
+    type Answer = Vec<Destination>;
+    const ROW: Row = Row::new("locate_zones", Verb::Get, "", "", "internal");
+}
+
+impl Operation for BatchPart {
+    type Answer = Option<BatchChanged>;
+    const ROW: Row = Row {
+        right: Right::Change,
+        ..Row::new("batch", Verb::Post, "", "", "internal")
+    };
+    const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone).retry_with_key();
+}
+
+impl Request for LocateZones {}
+impl Request for BatchPart {}
+
+/// Returns whether a request needs the router even in a zone without mounts.
+pub(crate) fn is_from_coordinator(request: &AnyRequest) -> bool {
+    request.get::<LocateZones>().is_some() || request.get::<BatchPart>().is_some()
+}
+
+/// Returns whether a request has no effect until a decision follows.
+pub(crate) fn is_preparation(request: &AnyRequest) -> bool {
+    request
+        .get::<BatchPart>()
+        .is_some_and(|it| matches!(it.phase, Phase::Prepare { .. }))
+}

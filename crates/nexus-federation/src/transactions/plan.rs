@@ -1,0 +1,373 @@
+//! Divides a batch into one part for each zone.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use nexus_api::path::is_within;
+use nexus_api::{
+    BatchStep, FileKind, GetMetadata, GetSharing, GetTags, MoveOptions, Precondition, Replace,
+    Stat, StatPath, WriteOptions, ZONE_MOUNT, ask,
+};
+use nexus_dispatch::Caller;
+use nexus_dispatch::requests::{OpenFile, ReadOptions};
+use nexus_fs::across_zones::{TAG, Transfer};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::{Context, Fence};
+
+use super::{Destination, LocateZones};
+use crate::mounts::mapping::split_resource;
+use crate::mounts::router::Router;
+use crate::mounts::rules::Parts;
+
+/// The maximum number of zones in one transaction.
+const ZONES_MAX: usize = 16;
+/// The maximum size of the files that one transaction moves or copies between zones.
+const MOVED_BYTES_MAX: u64 = 32 << 20;
+
+/// The steps in one zone, with the caller's paths.
+pub(super) struct Part {
+    pub at: Destination,
+    pub steps: Vec<BatchStep>,
+    pub transfers: Vec<Option<Transfer>>,
+    /// The position in the caller's batch that each step comes from.
+    pub positions: Vec<usize>,
+    pub fences: Vec<Fence>,
+}
+
+#[derive(Default)]
+pub(super) struct Plan {
+    /// The parts, by the names of their zones.
+    pub parts: BTreeMap<String, Part>,
+    /// Why a file that changes zones cannot be read. The plan can then only be replayed, because an
+    /// earlier attempt of the same request may have moved the file.
+    pub failure: Option<Error>,
+    /// The warnings of the steps that change zones, each with its position.
+    pub warnings: Vec<(usize, String)>,
+    moved_bytes: u64,
+}
+
+/// A file that is moved or copied to another zone.
+#[derive(Default)]
+struct Source {
+    stat: Option<Stat>,
+    content: Bytes,
+    metadata: Vec<(String, Bytes)>,
+}
+
+fn refusal(message: &'static str) -> Error {
+    Error::unsupported(message).with(ZONE_MOUNT, true)
+}
+
+impl Plan {
+    fn add(
+        &mut self,
+        at: Destination,
+        position: usize,
+        step: BatchStep,
+        transfer: Option<Transfer>,
+    ) -> Result<()> {
+        let part = self.parts.entry(at.zone.clone()).or_insert_with(|| Part {
+            at: at.clone(),
+            steps: Vec::new(),
+            transfers: Vec::new(),
+            positions: Vec::new(),
+            fences: Vec::new(),
+        });
+        // The caller has other rights through each mount, and a commit has one author.
+        if part.at.route != at.route {
+            return Err(refusal(
+                "the paths reach one zone through different mounts; use the same mount for all of \
+                 them, or `nexus mv`",
+            ));
+        }
+        part.steps.push(step);
+        part.transfers.push(transfer);
+        part.positions.push(position);
+        if self.parts.len() > ZONES_MAX {
+            return Err(
+                Error::limit("a batch can change at most 16 zones; split it")
+                    .with("zones_max", ZONES_MAX),
+            );
+        }
+        Ok(())
+    }
+
+    /// Gives a fence to the part in the zone of its lock.
+    fn add_fence(&mut self, fence: &Fence, mut route: Vec<u64>) -> Result<()> {
+        let mut resource = &*fence.resource;
+        while let Some((inner, point)) = split_resource(resource) {
+            route.push(point);
+            resource = inner;
+        }
+        let part = self.parts.values_mut().find(|part| part.at.route == route);
+        let part = part.ok_or_else(|| {
+            refusal(
+                "a lock fences only changes in its own zone; lock a path in a zone that the batch \
+                 changes",
+            )
+        })?;
+        part.fences.push(fence.clone());
+        Ok(())
+    }
+
+    fn count(&mut self, bytes: u64) -> Result<()> {
+        self.moved_bytes += bytes;
+        if self.moved_bytes <= MOVED_BYTES_MAX {
+            return Ok(());
+        }
+        let message = "one request can move at most 32 MiB between zones; copy and then remove, \
+                       as `nexus mv` does";
+        Err(Error::limit(message).with(ZONE_MOUNT, true))
+    }
+}
+
+impl Source {
+    /// Returns the two halves of a move.
+    fn halves(&self) -> (Transfer, Transfer) {
+        let fields = self.stat.as_ref().map(|it| {
+            (
+                it.ino,
+                it.revision.0,
+                it.mode,
+                it.uid,
+                it.gid,
+                it.modified.0,
+            )
+        });
+        let (ino, revision, mode, uid, gid, modified) = fields.unwrap_or_default();
+        (
+            Transfer::Leaves { ino, revision },
+            Transfer::Arrives {
+                mode,
+                uid,
+                gid,
+                modified,
+            },
+        )
+    }
+
+    fn into_write(self, path: String, options: MoveOptions) -> BatchStep {
+        let options = WriteOptions {
+            precondition: match options.replace {
+                Replace::Refuse => Precondition::Absent,
+                _ => Precondition::None,
+            },
+            parents: options.parents,
+            mode: self.stat.map(|stat| stat.mode),
+            metadata: self.metadata,
+            ..WriteOptions::default()
+        };
+        BatchStep::Write {
+            path,
+            content: self.content,
+            options,
+        }
+    }
+}
+
+impl Router {
+    #[compile_once]
+    pub(super) async fn plan_parts(&self, caller: &Caller, steps: &[BatchStep]) -> Result<Plan> {
+        if self.space.site().node.has_older_member().await {
+            return Err(refusal(
+                "the paths are in different zones, and a member of the cluster cannot change \
+                 zones atomically; upgrade all members, or use `nexus mv`",
+            ));
+        }
+        let (who, mut plan) = (&caller.context, Plan::default());
+        let located = self
+            .locate_zones(caller, paths_of(steps, &who.fences))
+            .await;
+        // Members of an earlier version do not serve the request.
+        let located = located.map_err(|error| match (error.kind(), error.fact(ZONE_MOUNT)) {
+            (Kind::Unsupported, None) => error.with(ZONE_MOUNT, true),
+            _ => error,
+        });
+        let mut located = located?.into_iter();
+        let mut next = || located.next().expect("each path has a zone");
+        for (position, step) in steps.iter().enumerate() {
+            let (BatchStep::Rename { from, to, options } | BatchStep::Copy { from, to, options }) =
+                step
+            else {
+                plan.add(next(), position, step.clone(), None)?;
+                continue;
+            };
+            let (old, new, moves) = (next(), next(), matches!(step, BatchStep::Rename { .. }));
+            if old.route == new.route {
+                plan.add(new, position, step.clone(), None)?;
+                continue;
+            }
+            check_transfer(from, *options, &steps[..position])?;
+            let mut source = Source::default();
+            if plan.failure.is_none() {
+                match self.read_source(who, from, moves, &mut plan).await {
+                    Ok(read) => source = read,
+                    Err(error) if steps.len() == 1 => plan.failure = Some(error),
+                    Err(error) => plan.failure = Some(error.with("step", position)),
+                }
+            }
+            if plan.failure.is_none() && self.may_expose(who, from, &new).await {
+                plan.warnings.push((position, exposure(from)));
+            }
+            let (leaves, arrives) = source.halves();
+            if moves {
+                let remove = BatchStep::Remove {
+                    path: from.clone(),
+                    recursive: false,
+                    if_match: None,
+                };
+                plan.add(old, position, remove, Some(leaves))?;
+            }
+            plan.add(
+                new,
+                position,
+                source.into_write(to.clone(), *options),
+                moves.then_some(arrives),
+            )?;
+        }
+        for fence in &who.fences {
+            let route = if fence.resource.starts_with('/') {
+                next().route
+            } else {
+                Vec::new()
+            };
+            plan.add_fence(fence, route)?;
+        }
+        Ok(plan)
+    }
+
+    /// Returns whether a file leaves a restricted directory, or a mount for the open tree around it.
+    #[compile_once]
+    async fn may_expose(&self, who: &Context, from: &str, to: &Destination) -> bool {
+        let sharing = self
+            .call(
+                who,
+                ask!(GetSharing {
+                    path: from.to_owned()
+                }),
+            )
+            .await;
+        match sharing.map(|it| it.restricted_at) {
+            Ok(None) => false,
+            // Every mounted directory is restricted for guests.
+            Ok(Some(path)) if !to.route.is_empty() => !self
+                .call(
+                    who,
+                    ask!(StatPath {
+                        path,
+                        no_follow: true
+                    }),
+                )
+                .await
+                .is_ok_and(|it| it.mount),
+            _ => true,
+        }
+    }
+
+    /// Reads a file. Its attributes come first, so that their revision covers everything else.
+    async fn read_source(
+        &self,
+        who: &Context,
+        from: &str,
+        moves: bool,
+        plan: &mut Plan,
+    ) -> Result<Source> {
+        let path = || from.to_owned();
+        let stat = self
+            .call(
+                who,
+                ask!(StatPath {
+                    path: path(),
+                    no_follow: moves
+                }),
+            )
+            .await?;
+        if stat.kind != FileKind::File {
+            let message = "the paths are in different zones, and only a regular file moves \
+                           between zones atomically; copy and then remove, as `nexus mv` does";
+            return Err(refusal(message).with("path", from));
+        }
+        plan.count(stat.size)?;
+        let mut metadata = Vec::<(String, Bytes)>::new();
+        if moves {
+            metadata.extend(
+                self.call(who, ask!(GetMetadata { path: path() }))
+                    .await?
+                    .metadata,
+            );
+            let tags = self.call(who, ask!(GetTags { path: path() })).await?.tags;
+            metadata.extend(tags.iter().map(|tag| (format!("{TAG}{tag}"), Bytes::new())));
+            plan.count(
+                metadata
+                    .iter()
+                    .map(|(key, value)| (key.len() + value.len()) as u64)
+                    .sum(),
+            )?;
+        }
+        let opened = self
+            .call(
+                who,
+                OpenFile {
+                    path: path(),
+                    options: ReadOptions::default(),
+                },
+            )
+            .await?;
+        plan.count(opened.stat.size.saturating_sub(stat.size))?;
+        let pieces: Vec<Bytes> = opened.body.try_collect().await?;
+        Ok(Source {
+            stat: Some(stat),
+            content: pieces.concat().into(),
+            metadata,
+        })
+    }
+}
+
+fn exposure(path: &str) -> String {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    format!(
+        "the roles that protected {name} stay in its old zone, so more people may be able to read \
+         it now; check the roles of the destination"
+    )
+}
+
+/// Returns the paths of the steps, followed by those of the fences.
+fn paths_of(steps: &[BatchStep], fences: &[Fence]) -> LocateZones {
+    let mut steps = steps.to_vec();
+    let paths = steps.iter_mut().fold(Parts::default(), Parts::step).paths;
+    let paths = paths
+        .into_iter()
+        .map(|(path, enters)| (std::mem::take(path), enters));
+    let locked = fences
+        .iter()
+        .filter(|fence| fence.resource.starts_with('/'));
+    LocateZones(
+        paths
+            .chain(locked.map(|fence| (fence.resource.to_string(), true)))
+            .collect(),
+    )
+}
+
+/// Checks a move or a copy between zones, whose source is read before any step runs.
+fn check_transfer(source: &str, options: MoveOptions, earlier: &[BatchStep]) -> Result<()> {
+    if options.replace == Replace::Exchange {
+        return Err(refusal(
+            "files in different zones cannot be exchanged; write both in one batch instead",
+        ));
+    }
+    let covers = |path: &str| is_within(source, path.trim_end_matches('/'));
+    let changes_source = |step: &BatchStep| match step {
+        BatchStep::Write { path, .. } | BatchStep::Remove { path, .. } => covers(path),
+        BatchStep::Rename { from, to, .. } => covers(from) || covers(to),
+        BatchStep::Copy { to, .. } => covers(to),
+        BatchStep::Mkdir { .. } => false,
+    };
+    if earlier.iter().any(changes_source) {
+        let message = "a batch cannot change a file and then move or copy it to another zone; \
+                       write it at its destination";
+        return Err(refusal(message).with("path", source));
+    }
+    Ok(())
+}

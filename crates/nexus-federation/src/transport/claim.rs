@@ -1,0 +1,243 @@
+//! [`Claim`]: who is acting, as one zone tells the next. The caller's key never travels.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use nexus_api::path::is_within;
+use nexus_api::{MOUNT_DEPTH_MAX, PrincipalKind, Rights};
+use nexus_kernel::{Error, Result};
+use nexus_service_api::guest::{self, ADMINS, EVERYONE, mount_ended};
+use nexus_service_api::{Context, Delegation, Guest, Principal, Revocation, join_prefixes};
+use nexus_services::sharing::Shares;
+use serde::{Deserialize, Serialize};
+
+use crate::mounts::mapping::rebase;
+use crate::mounts::names;
+use crate::mounts::space::Point;
+use crate::records::Reference;
+use crate::state::Federation;
+
+/// The header in which a peer states who is acting.
+pub const GUEST_HEADER: &str = "x-nexus-guest";
+const HEADER_BYTES_MAX: usize = 8 << 10;
+const NAME_BYTES_MAX: usize = 512;
+
+/// The identity of a caller, with all names as its present zone writes them.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Claim {
+    actor: Actor,
+    /// The public id of the caller's key.
+    key: String,
+    groups: Vec<String>,
+    /// The principal that delegated its rights, and the agents that they passed through.
+    delegation: Option<(Actor, Vec<String>)>,
+    on_behalf_of: Option<String>,
+    key_may_write: bool,
+    is_read_only_mount: bool,
+    /// The paths, relative to the mounted directory, to which the key is confined.
+    prefixes: Vec<String>,
+    /// The number of mounts crossed, including this one.
+    depth: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Actor {
+    id: String,
+    is_agent: bool,
+}
+
+impl Actor {
+    fn of(who: &Principal) -> Self {
+        Self {
+            id: who.id.clone(),
+            is_agent: who.kind == PrincipalKind::Agent,
+        }
+    }
+
+    /// Returns the principal that this actor of `home` is in `zone`. It is never an administrator.
+    fn abroad(&self, home: &str, zone: &str, rights: Rights) -> Principal {
+        Principal {
+            kind: if self.is_agent {
+                PrincipalKind::Agent
+            } else {
+                PrincipalKind::User
+            },
+            id: names::abroad(home, &self.id),
+            key_id: None,
+            zone: zone.to_owned(),
+            rights: rights.min(Rights::ReadWrite),
+            prefix: None,
+            expires: None,
+            revocation: Revocation::default(),
+        }
+    }
+}
+
+/// Returns the groups that a caller takes through a mount. A delegated key has those of its
+/// delegator, and a guest keeps those that it came with.
+pub(crate) fn groups(shares: &Shares, who: &Principal) -> Result<Vec<String>> {
+    let delegation = shares.delegation(who);
+    let holder = delegation.as_ref().map_or(who, |chain| &chain.from);
+    let mut groups = shares.groups_of(holder)?;
+    match who.guest() {
+        Some(guest) => groups.extend_from_slice(&guest.groups),
+        None if holder.rights == Rights::Admin => {
+            groups.extend([EVERYONE, ADMINS].map(String::from));
+        }
+        None => groups.push(EVERYONE.to_owned()),
+    }
+    Ok(groups)
+}
+
+/// Returns the paths that are both within the key's prefixes and within `directory`.
+pub(crate) fn common_prefixes(who: &Principal, directory: &str) -> Vec<String> {
+    if who.prefix.is_none() || who.prefixes().any(|prefix| is_within(directory, prefix)) {
+        return vec![directory.to_owned()];
+    }
+    let inside = who.prefixes().filter(|prefix| is_within(prefix, directory));
+    inside.map(str::to_owned).collect()
+}
+
+impl Claim {
+    /// Describes a caller that passes through a mount point.
+    pub(crate) fn of(shares: &Shares, context: &Context, point: &Point) -> Result<Self> {
+        let who = &*context.principal;
+        let delegation = shares.delegation(who);
+        let holder = delegation.as_ref().map_or(who, |chain| &chain.from);
+        if who.guest().is_none()
+            && [who, holder]
+                .iter()
+                .any(|it| guest::split(&it.id).is_some())
+        {
+            return Err(Error::denied(
+                "this key's id looks like the name of a guest, so it cannot cross a mount; ask an \
+                 administrator for a key with another id",
+            ));
+        }
+        let mut prefixes = common_prefixes(who, &point.path);
+        prefixes.retain_mut(|prefix| rebase(prefix, &point.path, "/"));
+        if prefixes.is_empty() {
+            return Err(Error::denied(
+                "the mount is outside this key's prefix; ask an administrator for a wider key",
+            ));
+        }
+        Ok(Self {
+            actor: Actor::of(who),
+            key: who.key_id.clone().unwrap_or_default(),
+            groups: groups(shares, who)?,
+            delegation: delegation.map(|chain| (Actor::of(&chain.from), chain.agents)),
+            on_behalf_of: context.on_behalf_of.as_deref().map(str::to_owned),
+            key_may_write: who.rights > Rights::ReadOnly,
+            is_read_only_mount: point.mount.read_only || who.guest().is_some_and(|it| it.read_only),
+            prefixes,
+            depth: who.guest().map_or(0, |guest| guest.depth) + 1,
+        })
+    }
+
+    pub(crate) fn to_header(&self) -> Result<String> {
+        let json = serde_json::to_vec(self).expect("a claim is plain data");
+        let header = BASE64_URL_SAFE_NO_PAD.encode(json);
+        if header.len() > HEADER_BYTES_MAX {
+            return Err(Error::limit(
+                "you are in too many groups to be described to a peer; use a key with fewer groups",
+            )
+            .with("groups", self.groups.len()));
+        }
+        Ok(header)
+    }
+
+    /// Reads what a peer states. A peer is believed only about its own users, because
+    /// [`admit`](Self::admit) puts its name before every name.
+    pub(crate) fn from_header(header: &str) -> Result<Self> {
+        let json =
+            (header.len() <= HEADER_BYTES_MAX).then(|| BASE64_URL_SAFE_NO_PAD.decode(header).ok());
+        let claim = json
+            .flatten()
+            .and_then(|json| serde_json::from_slice::<Self>(&json).ok());
+        claim.filter(Self::is_well_formed).ok_or_else(|| {
+            Error::invalid("the peer did not state in a valid form who is acting")
+                .with("header", GUEST_HEADER)
+        })
+    }
+
+    fn is_well_formed(&self) -> bool {
+        let delegation = self.delegation.iter();
+        let delegation = delegation.flat_map(|(from, agents)| agents.iter().chain([&from.id]));
+        let mut names = delegation
+            .chain(&self.groups)
+            .chain(&self.on_behalf_of)
+            .chain([&self.actor.id]);
+        let is_plain = |text: &String| {
+            text.len() <= NAME_BYTES_MAX
+                && !text.contains(|c: char| c.is_control() || c.is_whitespace())
+        };
+        let is_path = |path: &String| nexus_fs::normalize(path).ok() == Some(path);
+        names.all(|name| !name.is_empty() && is_plain(name))
+            && is_plain(&self.key)
+            && !self.prefixes.is_empty()
+            && self.prefixes.iter().all(is_path)
+    }
+
+    /// Replaces the principal of `context` with the guest that the caller is in `zone`.
+    #[nexus_macros::declare_send]
+    pub(crate) async fn admit(
+        self,
+        zone: &Federation,
+        reference: &Reference,
+        context: &mut Context,
+    ) -> Result<()> {
+        if self.depth > MOUNT_DEPTH_MAX {
+            return Err(Error::limit(
+                "too many mounts on the path; the mounts probably form a loop",
+            )
+            .with("mounts_max", MOUNT_DEPTH_MAX)
+            .with("loop", true));
+        }
+        let home = reference.holder.as_deref().ok_or_else(mount_ended)?;
+        let site = zone.joined_as.as_deref().filter(|_| !names::is_peer(home));
+        let at_site = site.map(|site| names::home_at_site(site, home));
+        let home = at_site.as_deref().unwrap_or(home);
+        let abroad = |id: &String| names::abroad(home, id);
+        let rights = if self.key_may_write {
+            Rights::ReadWrite
+        } else {
+            Rights::ReadOnly
+        };
+        let mut principal = self.actor.abroad(home, &zone.name, rights);
+        // Idempotency keys and open files are counted by key, and two zones may use the same id.
+        principal.key_id = Some([&reference.id, ":", &self.key].concat());
+        principal.expires = context.principal.expires;
+        if self.prefixes != ["/"] {
+            let (top, mut prefixes) = (
+                zone.mounted_directory(reference.directory).await?,
+                self.prefixes,
+            );
+            prefixes.retain_mut(|prefix| rebase(prefix, "/", &top));
+            principal.prefix = join_prefixes(&prefixes);
+        }
+        let guest = Guest {
+            from: home.to_owned(),
+            directory: reference.directory,
+            groups: self.groups.iter().map(abroad).collect(),
+            delegation: self.delegation.map(|(from, agents)| Delegation {
+                from: from.abroad(home, &zone.name, rights),
+                agents: agents.iter().map(abroad).collect(),
+            }),
+            read_only: self.is_read_only_mount || reference.read_only,
+            depth: self.depth,
+            mount: reference.revocation.clone(),
+            key: context.principal.revocation.clone(),
+        };
+        context.principal = Arc::new(principal.visiting(guest));
+        let on_behalf_of = self.on_behalf_of.map(|actor| {
+            let (kind, id) = actor
+                .split_once(':')
+                .filter(|(kind, _)| *kind == "agent")
+                .unwrap_or(("user", actor.trim_start_matches("user:")));
+            format!("{kind}:{}", names::abroad(home, id))
+        });
+        context.on_behalf_of = on_behalf_of.map(Into::into);
+        Ok(())
+    }
+}

@@ -1,0 +1,356 @@
+//! Calls another cluster. A peer is not trusted to answer, to stop, or to tell the truth.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use nexus_api::{
+    AcquireLock, GetSearchStatus, GetTask, NextTask, Operation, Right, SearchPassages,
+};
+use nexus_client::{Client, Options};
+use nexus_dispatch::requests::{InBucket, Raw, ReadFile, WriteFile};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Remote, Request};
+use nexus_kernel::{Error, Kind, Outcome, Result};
+use nexus_macros::compile_once;
+use nexus_proto::v1::{
+    AttachShareRequest, DescribePeerRequest, DescribePeerResponse, ReleaseShareRequest,
+};
+use nexus_service_api::guest::mount_ended;
+use nexus_service_api::{Context, RETRY_AFTER_MS};
+use nexus_types::objects::{CompleteMultipart, PutObject, PutPart};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::records::{Address, Connection, MountRecord, PeerRecord};
+use crate::site::Site;
+use crate::state::Federation;
+use crate::transport::claim::{Claim, GUEST_HEADER};
+use crate::transport::invitation::{credential, hash, with_zone};
+
+mod checks;
+
+/// The facts with which a zone says where it has moved.
+pub(crate) const MOVED_TO: &str = "moved_to";
+pub(crate) const MOVED_FINGERPRINT: &str = "moved_fingerprint";
+
+/// While a call waits, the peer is probed at this interval, and has this long to answer a probe.
+const PROBE_EVERY: Duration = Duration::from_secs(2);
+const PROBE_WITHIN: Duration = Duration::from_secs(6);
+/// For this long after a peer did not answer, calls fail without waiting for it again.
+const LOST_FOR: Duration = Duration::from_secs(1);
+/// How long a peer that answers probes may take for a read, and for anything else. A call that is
+/// asked to wait, and the upload of a content, take longer.
+const READ_WITHIN: Duration = Duration::from_secs(90);
+const CHANGE_WITHIN: Duration = Duration::from_secs(600);
+
+#[derive(Clone, nexus_macros::SendSync)]
+pub(crate) struct PeerClient {
+    state: Arc<Federation>,
+    name: String,
+    record: Arc<PeerRecord>,
+    /// Whether the record is a row of `state`, and not that of a destroyed zone.
+    is_stored: bool,
+}
+
+impl Site {
+    pub(crate) fn peer(&self, name: &str) -> Result<PeerClient> {
+        self.state.check_not_confined()?;
+        Ok(PeerClient {
+            record: self.state.peers.get(name).ok_or_else(mount_ended)?,
+            state: Arc::clone(&self.state),
+            name: name.to_owned(),
+            is_stored: true,
+        })
+    }
+
+    /// Returns the client for a peer of a zone that was destroyed.
+    pub(crate) fn former_peer(&self, name: String, record: PeerRecord) -> PeerClient {
+        PeerClient {
+            state: Arc::clone(&self.state),
+            name,
+            record: Arc::new(record),
+            is_stored: false,
+        }
+    }
+}
+
+#[compile_once]
+impl PeerClient {
+    pub(crate) fn address(&self) -> Address {
+        self.record.address.clone()
+    }
+
+    fn secret(&self) -> Result<String> {
+        self.state.secret_of(&self.record)
+    }
+
+    fn unavailable(&self, message: &'static str) -> Error {
+        Error::unavailable(message).with("peer", &self.name)
+    }
+
+    fn is_down(&self) -> Error {
+        self.unavailable("the peer that has this directory does not answer; try again later, or see `nexus zones peers`")
+    }
+
+    fn lose(&self) -> Error {
+        *self.record.connection.lock() = Connection::Lost(Instant::now());
+        self.is_down()
+    }
+
+    async fn connect(&self) -> Result<Client> {
+        match &*self.record.connection.lock() {
+            Connection::Open(client) => return Ok(client.clone()),
+            Connection::Lost(then) if then.elapsed() < LOST_FOR => return Err(self.is_down()),
+            _ => {}
+        }
+        let address = &self.record.address;
+        let url = format!(
+            "{}/zone:{}",
+            address.url.trim_end_matches('/'),
+            self.record.zone
+        );
+        let connecting = Client::connect_trusting(&url, Options::default(), address.trust()?);
+        let client = match timeout(PROBE_WITHIN, connecting).await {
+            Ok(Ok(client)) => client,
+            Ok(Err(error)) if error.kind() != Kind::Unavailable => {
+                let refused =
+                    Error::unavailable(format!("cannot trust the peer: {}", error.message()));
+                return Err(refused.with("peer", &self.name));
+            }
+            _ => return Err(self.lose()),
+        };
+        *self.record.connection.lock() = Connection::Open(client.clone());
+        Ok(client)
+    }
+
+    /// Returns when the peer has failed to answer a probe.
+    async fn until_down(&self, client: &Client) -> Error {
+        loop {
+            sleep(PROBE_EVERY).await;
+            let probe = client.call(Raw(DescribePeerRequest::default()));
+            match timeout(PROBE_WITHIN, probe).await {
+                Ok(Err(error)) if error.kind() == Kind::Unavailable => return self.lose(),
+                Ok(_) => {}
+                Err(_) => return self.lose(),
+            }
+        }
+    }
+
+    /// Runs a call, and gives up when the peer is down or has used up `within`.
+    async fn attempt(
+        &self,
+        client: &Client,
+        is_change: bool,
+        within: Duration,
+        call: BoxFuture<'_, Result<AnyAnswer>>,
+    ) -> Result<AnyAnswer> {
+        let given_up = tokio::select! {
+            biased;
+            answer = call => return match answer {
+                Ok(answer) => Ok(answer),
+                Err(error) => Err(self.explained(error).await),
+            },
+            error = async { self.until_down(client).await } => error,
+            () = async { sleep(within).await } => self.unavailable("the peer did not answer this request in time; try again, or tell its operator"),
+        };
+        Err(if is_change {
+            given_up.outcome_unknown()
+        } else {
+            given_up
+        })
+    }
+
+    /// Rewrites the errors that concern the connection between the clusters, and not the caller.
+    async fn explained(&self, error: Error) -> Error {
+        let is_transport = std::error::Error::source(&error).is_some();
+        let explained = match error.kind() {
+            Kind::Conflict if self.is_stored && error.fact(MOVED_TO).is_some() => self.follow(&error).await,
+            Kind::Unauthenticated => Error::denied("the peer does not accept this share; it may run a version without federation, or have lost the zone")
+                .with("peer", &self.name),
+            Kind::Unsupported if is_transport => Error::unsupported("the peer runs a version of Nexus that does not support this; ask its operator to upgrade")
+                .with("peer", &self.name),
+            Kind::Unavailable if is_transport && error.fact("path").is_none() => self.is_down(),
+            _ => return error,
+        };
+        match error.outcome() {
+            Outcome::Unknown => explained.because(error).outcome_unknown(),
+            Outcome::NotApplied => explained.because(error),
+        }
+    }
+
+    /// Records the new address of a zone that has moved, and returns the error that asks for a retry.
+    async fn follow(&self, moved: &Error) -> Error {
+        let address = Address {
+            url: moved.fact(MOVED_TO).unwrap_or_default().to_owned(),
+            fingerprint: moved.fact(MOVED_FINGERPRINT).map(str::to_owned),
+        };
+        // A peer on another machine must not point this node at its own loopback ports.
+        let is_downgrade =
+            self.record.address.url.starts_with("https://") && !address.url.starts_with("https://");
+        let is_inward = address.names_this_machine() && !self.record.address.names_this_machine();
+        if address.trust().is_err() || is_downgrade || is_inward || address == self.record.address {
+            return self.unavailable("the peer says that its zone has moved, but gave no usable address; tell its operator");
+        }
+        let (peers, system) = (&self.state.peers, Context::system());
+        let updated = || {
+            let record = peers.get(&self.name).ok_or_else(mount_ended)?;
+            Ok(PeerRecord {
+                address,
+                connection: Arc::default(),
+                ..PeerRecord::clone(&record)
+            })
+        };
+        match peers.put(&system, &self.name, updated).await {
+            Ok(_) => self
+                .unavailable(
+                    "the peer's zone has moved, and its new address was recorded; try again",
+                )
+                .with(RETRY_AFTER_MS, 1),
+            Err(error) => error,
+        }
+    }
+
+    /// Returns the client for the peer's new address, if it has changed since this one was made.
+    fn moved(&self) -> Option<Self> {
+        let record = self
+            .state
+            .peers
+            .get(&self.name)
+            .filter(|_| self.is_stored)?;
+        (record.address != self.record.address).then(|| Self {
+            record,
+            ..self.clone()
+        })
+    }
+
+    /// Sends one call of `ZoneApiService`.
+    async fn manage(&self, request: &(dyn Fn() -> AnyRequest + Send + Sync)) -> Result<AnyAnswer> {
+        let system = Caller::new(Context::system());
+        let answer = self.send(self.connect().await?, &system, request()).await;
+        match self.moved().filter(|_| answer.is_err()) {
+            Some(moved) => moved.send(moved.connect().await?, &system, request()).await,
+            None => answer,
+        }
+    }
+
+    async fn send(
+        &self,
+        client: Client,
+        caller: &Caller,
+        request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        let (is_change, within) = (request.row.right != Right::Read, time_for(&request));
+        let connected = client.clone();
+        let remote = Remote::new(
+            Arc::clone(&self.state.clock),
+            move |_| Ok(connected.clone()),
+        );
+        self.attempt(&client, is_change, within, remote.dispatch(caller, request))
+            .await
+    }
+
+    pub(crate) async fn describe(&self) -> Result<DescribePeerResponse> {
+        let peer_secret = self.secret()?;
+        let Raw(described) = self.call(DescribePeerRequest { peer_secret }).await?;
+        Ok(described)
+    }
+
+    pub(crate) async fn attach(&self, mut request: AttachShareRequest) -> Result<()> {
+        request.peer_secret = self.secret()?;
+        request.credential_hash = hash(&credential(&request.peer_secret, &request.share));
+        self.call(request).await.map(drop)
+    }
+
+    pub(crate) async fn release(&self, share: &str) -> Result<()> {
+        let (share, peer_secret) = (share.to_owned(), self.secret()?);
+        match self.call(ReleaseShareRequest { share, peer_secret }).await {
+            // The peer no longer has the zone.
+            Err(error) if error.kind() == Kind::NotFound => Ok(()),
+            released => released.map(drop),
+        }
+    }
+
+    /// Sends a caller's request through a mount, in one round trip.
+    pub(crate) async fn forward(
+        &self,
+        mount: &MountRecord,
+        claim: &Claim,
+        mut caller: Caller,
+        request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        caller.context.on_behalf_of = None;
+        let is_whole_file = request.get::<ReadFile>().is_some();
+        let request = match is_whole_file {
+            true => AnyRequest::new(request.into_inner::<ReadFile>().0),
+            false => request,
+        };
+        let expected = checks::Expected::of(&request);
+        let again =
+            crate::mounts::rules::rule_of(&request).filter(|_| request.row.right == Right::Read);
+        let again = again.and_then(|rule| (rule.duplicate)(&request));
+        let mut answer = self.forward_once(mount, claim, &caller, request).await;
+        if let (true, Some(again), Some(moved)) = (answer.is_err(), again, self.moved()) {
+            answer = moved.forward_once(mount, claim, &caller, again).await;
+        }
+        let (mut answer, client) = answer?;
+        checks::check(self, &client, &caller.context, expected, &mut answer)?;
+        match is_whole_file {
+            true => checks::read_whole(answer.into_inner())
+                .await
+                .map(AnyAnswer::new),
+            false => Ok(answer),
+        }
+    }
+
+    async fn forward_once(
+        &self,
+        mount: &MountRecord,
+        claim: &Claim,
+        caller: &Caller,
+        request: AnyRequest,
+    ) -> Result<(AnyAnswer, Client)> {
+        let connection = self.connect().await?;
+        let key = with_zone(
+            credential(&self.secret()?, &mount.reference),
+            &self.record.zone,
+        );
+        let client = connection
+            .with_key(&key)?
+            .with_header(GUEST_HEADER, &claim.to_header()?)?;
+        Ok((self.send(client, caller, request).await?, connection))
+    }
+}
+
+impl PeerClient {
+    async fn call<M>(&self, message: M) -> Result<<Raw<M> as Operation>::Answer>
+    where
+        M: Clone + Send + Sync,
+        Raw<M>: Request,
+    {
+        Ok(self
+            .manage(&|| AnyRequest::new(Raw(message.clone())))
+            .await?
+            .into_inner())
+    }
+}
+
+/// Returns how long a peer that is up may take to answer a request.
+fn time_for(request: &AnyRequest) -> Duration {
+    let wait_ms = None
+        .or_else(|| request.get::<AcquireLock>().map(|lock| lock.wait_ms))
+        .or_else(|| request.get::<NextTask>().map(|next| next.wait_ms))
+        .or_else(|| request.get::<GetTask>().map(|get| get.wait_ms))
+        .or_else(|| request.get::<SearchPassages>()?.wait_ms)
+        .or_else(|| request.get::<nexus_api::Recall>()?.wait_ms)
+        .or_else(|| request.get::<GetSearchStatus>()?.wait_ms);
+    let wait = Duration::from_millis(wait_ms.unwrap_or(0).min(u32::MAX.into()));
+    let has_content = request.get::<WriteFile>().is_some()
+        || request.get::<InBucket<PutObject>>().is_some()
+        || request.get::<InBucket<PutPart>>().is_some()
+        || request.get::<InBucket<CompleteMultipart>>().is_some();
+    match request.row.right {
+        // The caller decides how fast the content is sent.
+        _ if has_content => Duration::from_secs(24 * 60 * 60),
+        Right::Read => READ_WITHIN + wait,
+        Right::Change | Right::Admin => CHANGE_WITHIN + wait,
+    }
+}

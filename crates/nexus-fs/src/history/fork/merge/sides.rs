@@ -1,0 +1,180 @@
+//! The three trees of a merge: the fork at its base, the fork now, and the target.
+
+use std::sync::Arc;
+
+use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_service_api::Action;
+
+use super::history::{MergeHistory, Outcome};
+use crate::forks::{Part, part_of};
+use crate::history::log::MERGE;
+use crate::resolve::ResolvedPath;
+use crate::session::Session;
+use crate::steps::not_a_directory;
+use crate::tx::Tx;
+use crate::types::FileKind;
+use crate::view::View;
+
+/// A directory that a fork is merged into.
+pub(super) struct Target {
+    pub path: String,
+    pub ino: u64,
+    /// The inodes along the target's path.
+    chain: Vec<u64>,
+    /// The target's part, if the target is another fork of the same origin.
+    pub sibling: Option<Arc<Part>>,
+}
+
+pub(super) struct Sides<'a> {
+    pub session: &'a Session,
+    pub part: Arc<Part>,
+    pub fork_path: String,
+    /// The inodes along the fork's path.
+    pub fork_chain: Vec<u64>,
+    pub history: MergeHistory,
+    /// The revision of the fork that is being merged.
+    pub merged: Revision,
+    pub target: Target,
+    /// Whether this is a run fork in which, or in whose target, the caller lacks a role somewhere.
+    /// Each change is then checked separately.
+    pub is_partial: bool,
+    pub view: View<'a>,
+}
+
+impl<'a> Sides<'a> {
+    pub(super) async fn find(
+        session: &'a Session,
+        tx: &mut Tx<'a>,
+        fork: &str,
+        into: Option<&str>,
+    ) -> Result<Self> {
+        let place = tx.resolve(fork, true).await?;
+        tx.permit(Action::Read, &place).await?;
+        let reads_all = tx.permit_below(Action::Read, &place).await;
+        let part = root_of(tx, &place).await?;
+        let target = find_target(tx, &part, into).await?;
+        let writes_all = tx
+            .caller
+            .permit_below(Action::Write, &target.path, &target.chain);
+        let may_be_partial = part.record.is_run_fork() && tx.tree().authorizer.guards_run_forks();
+        let is_partial = match reads_all.and(writes_all.await) {
+            Err(error) if may_be_partial && error.kind() == Kind::PermissionDenied => true,
+            permitted => permitted.map(|()| false)?,
+        };
+        let view = tx.view();
+        Ok(Self {
+            session,
+            fork_chain: place.chain.to_vec(),
+            fork_path: place.path.into_owned(),
+            history: MergeHistory::read(view, &part, target.ino).await?,
+            merged: tx.tree().revision_to_read().await?,
+            target,
+            is_partial,
+            view,
+            part,
+        })
+    }
+
+    /// Returns a view of the fork as it was when it was created or last merged.
+    pub(super) fn before(&self) -> View<'a> {
+        self.at(self.history.base)
+    }
+
+    /// Returns a view of the fork at the revision being merged.
+    pub(super) fn theirs(&self) -> View<'a> {
+        self.at(self.merged)
+    }
+
+    pub(super) fn at(&self, revision: Revision) -> View<'a> {
+        View {
+            at: Some(revision),
+            ..self.view
+        }
+    }
+
+    pub(super) fn root(&self) -> u64 {
+        self.part.root()
+    }
+
+    /// Returns whether an inode was in the fork at a revision.
+    pub(super) async fn contains(&self, revision: Revision, ino: u64) -> Result<bool> {
+        // A removed directory keeps its inode until it is purged, so look for a path.
+        let path = self.at(revision).path_within(ino, self.root()).await?;
+        Ok(path.is_some())
+    }
+
+    /// Records the commit as a merge, in the operation log and in the fork's history of merges.
+    pub(super) async fn note_merge(&self, tx: &mut Tx<'_>, outcome: Outcome) -> Result<()> {
+        self.history.append(tx, self.merged, outcome).await?;
+        tx.as_operation(MERGE, vec![self.history.base.0, self.merged.0]);
+        tx.explain_too_large(
+            "the changes are too large to merge in one commit; merge more often, with \
+             fewer changes",
+        );
+        Ok(())
+    }
+}
+
+/// Returns the fork whose root directory is at `place`.
+async fn root_of(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<Arc<Part>> {
+    let ino = place.found()?.ino;
+    let part = tx.tree().part(part_of(ino)).await?;
+    part.filter(|part| part.root() == ino).ok_or_else(|| {
+        Error::invalid("this path is not a fork; give the top directory of a fork")
+            .with("path", &place.path)
+    })
+}
+
+async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result<Target> {
+    let origin = part.record.origin;
+    let path = match into {
+        Some(into) => into.to_owned(),
+        None => path_of_origin(tx, origin).await?,
+    };
+    let place = tx.resolve(&path, true).await?;
+    let permitted = tx.permit(Action::Write, &place).await;
+    permitted.map_err(|error| match (error.kind(), into) {
+        // The origin's path may be hidden from the caller, so the error must not include it.
+        (Kind::PermissionDenied | Kind::NotFound, None) => {
+            Error::denied("you do not have permission to change the directory that was forked")
+        }
+        _ => error,
+    })?;
+    let ino = place.found()?.ino;
+    if place.kind() != Some(FileKind::Directory) {
+        return Err(not_a_directory(&place.path));
+    }
+    let unrelated = || {
+        Error::invalid(
+            "the target is unrelated to the fork; merge a fork into the directory that \
+             was forked, or into another fork of that directory",
+        )
+        .with("into", &place.path)
+    };
+    let sibling = if ino == origin {
+        None
+    } else {
+        let other = tx.tree().part(part_of(ino)).await?;
+        let related = other.filter(|other| {
+            other.root() == ino && other.record.origin == origin && other.fork() != part.fork()
+        });
+        Some(related.ok_or_else(unrelated)?)
+    };
+    Ok(Target {
+        chain: place.chain.to_vec(),
+        path: place.path.into_owned(),
+        ino,
+        sibling,
+    })
+}
+
+async fn path_of_origin(tx: &Tx<'_>, origin: u64) -> Result<String> {
+    let found = tx.view().path_of(origin).await?;
+    let (path, _) = found.ok_or_else(|| {
+        Error::not_found(
+            "the directory that was forked no longer exists; name another fork of it to \
+             merge into",
+        )
+    })?;
+    Ok(path)
+}

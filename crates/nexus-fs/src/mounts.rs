@@ -1,0 +1,7 @@
+//! The places where a zone meets attached stores and other zones.
+
+pub mod across_zones;
+pub(crate) mod attached;
+pub(crate) mod mount_points;
+pub mod outages;
+pub(crate) mod split;

@@ -1,0 +1,222 @@
+//! Moves a directory into another zone while it is in use, and leaves a mount point in its place.
+//!
+//! Only the present state moves. The directory is copied while it keeps changing. Then the zone's
+//! commits are paused, the differences are copied, and one commit replaces the directory.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_kernel::{Durability, Error, Op, Result, Revision};
+use nexus_macros::compile_once;
+use nexus_service_api::Action;
+use tokio::sync::OwnedRwLockWriteGuard;
+
+use crate::history::log::ChangeKind;
+use crate::keys;
+use crate::mounts::mount_points::{check_plain, link_mount_point};
+use crate::records::InodeRecord;
+use crate::session::Session;
+use crate::steps::{CustomStep, Step, not_a_directory};
+use crate::tx::Tx;
+use crate::types::{At, FileKind, Ino};
+
+mod copying;
+
+use copying::Copied;
+
+/// The number of empty commits that are in flight while the new zone's revision is raised.
+const EMPTY_COMMITS_AT_ONCE: usize = 256;
+
+/// A directory that is being moved to the root of another zone.
+#[derive(nexus_macros::SendSync)]
+pub struct Split {
+    from: Session,
+    to: Session,
+    top: u64,
+    /// Returns the name that an owner or author has in the new zone.
+    rename: Box<dyn Fn(&str) -> String + Send + Sync>,
+    /// What each path of the new zone was copied from.
+    copied: BTreeMap<String, Copied>,
+    /// The symbolic links that lead out of the directory.
+    outward_links: Vec<String>,
+}
+
+/// A [`Split`] whose copy is complete. No file of the old zone changes while it exists.
+pub struct PausedSplit<'a> {
+    split: &'a Split,
+    _pause: OwnedRwLockWriteGuard<()>,
+    _unopened: Vec<crate::callbacks::Removal>,
+    /// The last revision of the old zone that has the directory.
+    pub revision: Revision,
+}
+
+#[compile_once]
+impl Session {
+    /// Checks that a directory can become a zone, and returns its inode.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for the root, `WrongType` for a file, `Unsupported` in a fork or an
+    /// attached store, and the errors of [`stat`](Self::stat).
+    pub async fn check_split(&self, path: &str) -> Result<Ino> {
+        let tx = Tx::begin(&self.caller, 0);
+        let place = tx.resolve(path, true).await?;
+        tx.permit(Action::Delete, &place).await?;
+        let ino = Ino(place.found()?.ino);
+        if place.kind() != Some(FileKind::Directory) {
+            return Err(not_a_directory(&place.path));
+        }
+        if ino == Ino::ROOT {
+            return Err(Error::invalid(
+                "the root directory is a zone already; name a directory below it",
+            ));
+        }
+        check_plain(&tx, &place.path, &place.chain)?;
+        self.check_has_no_tasks(ino.0).await?;
+        Ok(ino)
+    }
+}
+
+#[compile_once]
+impl Split {
+    /// Prepares to move the directory `top` of `from` to the empty zone `to`.
+    pub fn new(
+        from: Session,
+        top: Ino,
+        to: Session,
+        rename: impl Fn(&str) -> String + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            from,
+            to,
+            top: top.0,
+            rename: Box::new(rename),
+            copied: BTreeMap::new(),
+            outward_links: Vec::new(),
+        }
+    }
+
+    /// Copies what has changed since the last call. It also raises the new zone's revision to that
+    /// of the old zone, so that a revision from before the split is never mistaken for a later one.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` if the directory contains a mount, a fork, an attached store or a file with a
+    /// hard link elsewhere, and any error from the stores.
+    pub async fn copy(&mut self) -> Result<Revision> {
+        copying::copy_changes(self).await?;
+        let (revision, tree) = (self.from.zone.revision().await?, &self.to.zone.tree);
+        let empty_commit = |_| {
+            let nothing = vec![Op::Delete(keys::setting(""))];
+            tree.commit_rows(Vec::new(), nothing, Durability::Relaxed)
+        };
+        let missing = revision.0.saturating_sub(tree.revision().await?.0);
+        let commits = stream::iter(0..missing).map(empty_commit).boxed();
+        let commits = commits.buffer_unordered(EMPTY_COMMITS_AT_ONCE);
+        commits.try_for_each(|_| std::future::ready(Ok(()))).await?;
+        self.to.sync().await?;
+        Ok(revision)
+    }
+
+    /// Pauses the old zone's commits, and completes the copy.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if a file is open for writing, because its unflushed writes would be lost.
+    /// Otherwise as [`copy`](Self::copy).
+    pub async fn pause(&mut self) -> Result<PausedSplit<'_>> {
+        let zone = Arc::clone(&self.from.zone);
+        let pause = zone.tree.mounts.pause_commits().await;
+        let revision = self.copy().await?;
+        self.from.check_has_no_tasks(self.top).await?;
+        let mut unopened = Vec::new();
+        for (path, copied) in &self.copied {
+            match zone.tree.hooks.begin_removal(copied.ino) {
+                Some(guard) => unopened.push(guard),
+                None if zone.handles.is_being_written(copied.ino) => {
+                    return Err(Error::conflict(
+                        "a file in the directory is open for writing; close it, and split again",
+                    )
+                    .with("file", path.trim_start_matches('/')));
+                }
+                None => {}
+            }
+        }
+        Ok(PausedSplit {
+            split: self,
+            _pause: pause,
+            _unopened: unopened,
+            revision,
+        })
+    }
+
+    /// Returns the number of files, directories and links below the directory.
+    #[must_use]
+    pub fn entries(&self) -> usize {
+        self.copied.len().saturating_sub(1)
+    }
+
+    /// Returns the paths, in the new zone, of the symbolic links that lead out of the directory.
+    #[must_use]
+    pub fn outward_links(&self) -> &[String] {
+        &self.outward_links
+    }
+}
+
+impl PausedSplit<'_> {
+    /// Maps those inodes of the old zone that `wanted` accepts to their copies.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the stores.
+    pub async fn copies_of(
+        &self,
+        wanted: &(dyn Fn(u64) -> bool + Sync),
+    ) -> Result<HashMap<u64, u64>> {
+        let mut copies = HashMap::new();
+        for (path, copied) in &self.split.copied {
+            if wanted(copied.ino) {
+                let copy = self.split.to.lstat(path, At::Latest).await?;
+                copies.insert(copied.ino, copy.ino.0);
+            }
+        }
+        Ok(copies)
+    }
+
+    /// Replaces the directory with a mount point that has a
+    /// [reserved](crate::Zone::reserve_inode) number, and ends the pause.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the stores.
+    pub async fn replace(self, ino: Ino) -> Result<()> {
+        let (top, point) = (self.split.top, ino.0);
+        let step = Step::Custom(Box::new(Replace { top, point }));
+        let replaced = self.split.from.caller.run(step, Durability::Sync);
+        replaced.await.map(drop)
+    }
+}
+
+struct Replace {
+    top: u64,
+    point: u64,
+}
+
+#[async_trait]
+impl CustomStep for Replace {
+    async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
+        tx.ignores_pause();
+        let (path, _) = tx.caller.place_of(Ino(self.top)).await?;
+        let directory = tx.inode_mut(self.top).await?.clone();
+        tx.note(ChangeKind::DirDelete, &path, self.top, directory.parent);
+        tx.detach(self.top);
+        let record = InodeRecord {
+            changed: tx.now.0,
+            ..directory
+        };
+        link_mount_point(tx, &path, self.point, record).await?;
+        Ok(Some(self.point))
+    }
+}

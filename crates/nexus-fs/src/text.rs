@@ -1,0 +1,8 @@
+//! Searches, edits and compares the text of files.
+
+pub mod edit;
+pub(crate) mod edit_file;
+pub(crate) mod encoding;
+pub(crate) mod file_diff;
+pub(crate) mod pattern;
+pub(crate) mod search;

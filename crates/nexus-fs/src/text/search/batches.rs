@@ -1,0 +1,292 @@
+//! Reads files ahead of the search, in batches of bounded size.
+
+use std::collections::VecDeque;
+use std::iter::Peekable;
+use std::sync::Arc;
+
+use async_stream::try_stream;
+use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
+use nexus_kernel::{Error, Result};
+use nexus_resources::memory::{self, Growing};
+
+use super::GrepQuery;
+use super::lines::{Batch, Piece, Plan};
+use super::missed::SkippedFiles;
+use super::select::{Selection, single_file};
+use super::window::Window;
+use crate::cache::CachedInode;
+use crate::path;
+use crate::records::InodeRecord;
+use crate::session::Session;
+use crate::text::pattern::PathPattern;
+use crate::types::DirEntry;
+use crate::view::View;
+
+/// A batch is full when it has this many bytes, or `BATCH_FILES` pieces.
+const BATCH_BYTES: usize = 4 << 20;
+const BATCH_FILES: usize = 256;
+/// Files larger than this are searched as streams.
+const SMALL_BYTES_MAX: u64 = 1 << 20;
+/// The number of small files read concurrently.
+const READ_AHEAD: usize = 16;
+/// The memory for the batches that are being read and searched, if lines are of a usual length.
+const WORKING_BYTES: u64 = 6 * BATCH_BYTES as u64;
+/// The maximum size of a line, and of a file in a multi-line search. It also limits how many bytes
+/// a multi-line search reads ahead.
+pub(super) const HELD_BYTES_MAX: usize = 64 << 20;
+
+/// Streams the contents of all files to search, in order. Unreadable files are recorded in
+/// `missed`. The caller must keep `reserved` until it has searched the last batch.
+pub(super) fn batches(
+    session: Session,
+    plan: Arc<Plan>,
+    query: GrepQuery,
+    missed: Arc<SkippedFiles>,
+    reserved: Growing,
+) -> BoxStream<'static, Result<Batch>> {
+    Box::pin(try_stream! {
+        let mut pieces = Box::pin(pieces(session, plan, query, missed, reserved));
+        let (mut batch, mut bytes) = (VecDeque::new(), 0);
+        while let Some(piece) = pieces.try_next().await? {
+            bytes += piece.bytes.len();
+            batch.push_back(piece);
+            if bytes >= BATCH_BYTES || batch.len() >= BATCH_FILES {
+                bytes = 0;
+                yield std::mem::take(&mut batch);
+            }
+        }
+        yield batch;
+    })
+}
+
+fn pieces(
+    session: Session,
+    plan: Arc<Plan>,
+    query: GrepQuery,
+    missed: Arc<SkippedFiles>,
+    reserved: Growing,
+) -> impl Stream<Item = Result<Piece>> {
+    try_stream! {
+        let view = session.view(query.at.clone()).await?;
+        let reader = Reader {
+            session: &session,
+            view,
+            plan: &plan,
+            bytes_max: query.file_bytes_max,
+            missed: &missed,
+            reserved: &reserved,
+        };
+        let from = path::normalize(&query.path)?;
+        if let Some(file) = single_file(&session, &view, from).await? {
+            let mut pieces = Box::pin(reader.read(vec![file]));
+            while let Some(piece) = pieces.try_next().await? {
+                yield piece;
+            }
+            return;
+        }
+        let pattern = match &query.file_pattern {
+            Some(glob) => {
+                let pattern = session.pattern(glob, from, PathPattern::for_names, &query.at);
+                Some(pattern.await?.with_trees())
+            }
+            None => None,
+        };
+        let Some(mut found) = Selection::begin(&session, view, from, query.ignore).await? else {
+            return;
+        };
+        if let Some(pattern) = &pattern {
+            found.prune_by(pattern);
+        }
+        loop {
+            let wanted = |path: &str| pattern.as_ref().is_none_or(|pattern| pattern.matches(path));
+            let files = found.next_readable(wanted).await?;
+            if files.is_empty() {
+                missed.outages.lock().merge(found.finish());
+                return;
+            }
+            let mut pieces = Box::pin(reader.read(files));
+            while let Some(piece) = pieces.try_next().await? {
+                yield piece;
+            }
+        }
+    }
+}
+
+struct Reader<'a> {
+    session: &'a Session,
+    view: View<'a>,
+    plan: &'a Plan,
+    bytes_max: u64,
+    missed: &'a SkippedFiles,
+    reserved: &'a Growing,
+}
+
+struct File {
+    path: Arc<str>,
+    ino: u64,
+    inode: Arc<CachedInode>,
+}
+
+impl<'a> Reader<'a> {
+    /// Streams the pieces of these files, in order.
+    fn read(&'a self, entries: Vec<DirEntry>) -> impl Stream<Item = Result<Piece>> + 'a {
+        try_stream! {
+            let inodes = self.inodes(&entries).await?;
+            // A file that was deleted meanwhile has no inode.
+            let files = entries.into_iter().zip(inodes).filter_map(|(entry, inode)| {
+                let inode = inode.filter(|inode| (1..=self.bytes_max).contains(&inode.record.size))?;
+                Some(File { path: entry.path.into(), ino: entry.ino.0, inode })
+            });
+            let mut files = files.peekable();
+            while files.peek().is_some() {
+                let files = fitting(&mut files, HELD_BYTES_MAX as u64, |file| self.held_bytes(file));
+                let size: u64 = files.iter().map(|file| file.inode.record.size).sum();
+                let whole: u64 = files.iter().map(|file| self.held_bytes(file)).sum();
+                self.reserve(size.next_power_of_two().min(WORKING_BYTES) + whole.min(HELD_BYTES_MAX as u64)).await?;
+                let mut read = stream::iter(files).map(|file| self.open(file)).buffered(READ_AHEAD);
+                while let Some(pieces) = read.next().await {
+                    let mut pieces = pieces?;
+                    while let Some(piece) = pieces.try_next().await? {
+                        yield piece;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Raises the search's reservation to `bytes`.
+    async fn reserve(&self, bytes: u64) -> Result<()> {
+        self.reserved.raise(bytes, memory::reserve).await
+    }
+
+    async fn inodes(&self, entries: &[DirEntry]) -> Result<Vec<Option<Arc<CachedInode>>>> {
+        let inos: Vec<u64> = entries.iter().map(|entry| entry.ino.0).collect();
+        if let Ok(inodes) = self.view.inodes(&inos).await {
+            return Ok(inodes);
+        }
+        let mut inodes = Vec::with_capacity(entries.len());
+        for entry in entries {
+            let inode = self.view.inode(entry.ino.0).await;
+            inodes.push(inode.or_else(|error| self.missed.note(&entry.path, error))?);
+        }
+        Ok(inodes)
+    }
+
+    /// Returns how many bytes of a file count against the read-ahead limit of a multi-line search.
+    fn held_bytes(&self, file: &File) -> u64 {
+        if self.plan.multi_line {
+            file.inode.record.size
+        } else {
+            0
+        }
+    }
+
+    /// Returns a file's pieces: one piece that is already loaded, or a stream for a large file.
+    async fn open(&'a self, file: File) -> Result<BoxStream<'a, Result<Piece>>> {
+        if self.missed.skips(&file.path, &file.inode.record) {
+            return Ok(Box::pin(stream::empty()));
+        }
+        if file.inode.record.size > SMALL_BYTES_MAX && !self.plan.multi_line {
+            return Ok(self.stream(file));
+        }
+        let (path, inode) = (Arc::clone(&file.path), Arc::clone(&file.inode));
+        let piece = self.whole(file).await;
+        let piece = piece.or_else(|error| self.missed.note_content(&path, &inode.record, error))?;
+        Ok(Box::pin(stream::iter(piece.map(Ok))))
+    }
+
+    /// Reads a file as one piece, or returns `None` if it was deleted meanwhile.
+    async fn whole(&self, mut file: File) -> Result<Option<Piece>> {
+        loop {
+            let record = &file.inode.record;
+            if record.size > HELD_BYTES_MAX as u64 {
+                return Err(Error::limit(
+                    "the file is too large for a multi-line search; exclude it with a \
+                     file pattern, or search line by line",
+                )
+                .with("bytes_max", HELD_BYTES_MAX));
+            }
+            match self
+                .session
+                .zone
+                .tree
+                .content
+                .bytes(record, 0..record.size)
+                .await
+            {
+                Ok(bytes) => {
+                    return Ok(Some(Piece::whole(file.path, bytes, self.plan)));
+                }
+                Err(error) => match self.newer(&file).await? {
+                    None => return Ok(None),
+                    Some(inode) if inode.record.etag == record.etag => return Err(error),
+                    Some(inode) => file.inode = inode,
+                },
+            }
+        }
+    }
+
+    /// Reads the inode again after its content could not be read. A write may have replaced the
+    /// content, and the old content may have been removed.
+    async fn newer(&self, file: &File) -> Result<Option<Arc<CachedInode>>> {
+        View {
+            fresh: true,
+            overlay: None,
+            ..self.view
+        }
+        .inode(file.ino)
+        .await
+    }
+
+    /// Streams a large file, up to the first point at which it cannot be read or searched.
+    fn stream(&'a self, file: File) -> BoxStream<'a, Result<Piece>> {
+        Box::pin(try_stream! {
+            let mut pieces = Box::pin(self.windows(&file));
+            while let Some(piece) = pieces.next().await {
+                match piece {
+                    Ok(piece) => yield piece,
+                    Err(error) => self.missed.note_content(&file.path, &file.inode.record, error)?,
+                }
+            }
+        })
+    }
+
+    fn windows(&'a self, file: &'a File) -> impl Stream<Item = Result<Piece>> + 'a {
+        try_stream! {
+            let record: &InodeRecord = &file.inode.record;
+            let mut body = self.session.zone.tree.content.stream(record, 0..record.size).await?;
+            let mut window = Window::new(Arc::clone(&file.path), self.plan, BATCH_BYTES);
+            while let Some(bytes) = body.try_next().await? {
+                if let Some(piece) = window.push(&bytes)? {
+                    yield piece;
+                }
+                if window.held_bytes() > BATCH_BYTES {
+                    // A very long line is held whole, and then copied into a piece.
+                    self.reserve(2 * record.size.min(HELD_BYTES_MAX as u64)).await?;
+                }
+                if window.is_enough() {
+                    return;
+                }
+            }
+            yield window.last();
+        }
+    }
+}
+
+/// Takes the next items that fit in `bytes_max` together, but always at least one.
+fn fitting<T>(
+    items: &mut Peekable<impl Iterator<Item = T>>,
+    bytes_max: u64,
+    bytes: impl Fn(&T) -> u64,
+) -> Vec<T> {
+    let mut fitting = Vec::new();
+    let mut left = bytes_max;
+    while let Some(item) = items.next_if(|item| fitting.is_empty() || bytes(item) <= left) {
+        left = left.saturating_sub(bytes(&item));
+        fitting.push(item);
+    }
+    fitting
+}
+
+#[cfg(test)]
+mod tests;
