@@ -26,6 +26,8 @@ fn each_member_answers_probes_for_itself_also_without_a_quorum() {
         });
         wait_for_metric(&cluster, node, "cluster_voters 3");
         wait_for_metric(&cluster, node, "disk_free_bytes");
+        wait_for_metric(&cluster, node, "metastore_bytes");
+        wait_for_metric(&cluster, node, "objects_unflushed_bytes");
     }
     wait_for_metric(&cluster, witness, "cluster_is_leader 0");
     cluster.take(1).kill();

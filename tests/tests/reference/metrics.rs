@@ -68,12 +68,12 @@ const SECTIONS: [(&str, &str, &str); 15] = [
     (
         "crates/nexus-driver-redb/src/managed.rs",
         "The redb metastore",
-        "These metrics are present if `metastore` is `redb:` and the node is not in a cluster.",
+        "These metrics are present if `metastore` is `redb:`.",
     ),
     (
         "crates/nexus-driver-local/src/managed.rs",
         "The local object store",
-        "These metrics are present if `object_store` is `local:` and the node is not in a cluster.",
+        "These metrics are present if `object_store` is `local:`, and on every member of a Raft cluster.",
     ),
     (
         "crates/nexus-node/src/drivers/bucket.rs",

@@ -23,7 +23,7 @@ use nexus_platform::folders::{
     ZONES, disk_space, make_folder, missing, remove_folder, zone_folder,
 };
 use nexus_services::zones::{ListedZone, SERVICE};
-use nexus_store_api::Managed;
+use nexus_store_api::{Managed, Metric};
 use tokio::sync::{Mutex, OnceCell};
 
 use super::{StoreOpener, local, redb, zones};
@@ -151,6 +151,21 @@ impl MemberDisk {
                 all.extend(states.values().map(|it| (id.clone(), Arc::downgrade(it))));
             }
         }
+        all
+    }
+
+    /// Returns the metrics of the root zone's stores, without those that are just being opened or closed.
+    pub(crate) fn metrics(&self) -> Vec<Metric> {
+        let zones = self.zones.try_lock().ok();
+        let Some(files) = zones.as_ref().and_then(|zones| zones.get(ROOT)?.get()) else {
+            return Vec::new();
+        };
+        let states = files.states.try_lock().ok();
+        let newest = states
+            .as_ref()
+            .and_then(|states| states.values().next_back());
+        let mut all = files.objects.metrics();
+        all.extend(newest.into_iter().flat_map(|state| state.metrics()));
         all
     }
 

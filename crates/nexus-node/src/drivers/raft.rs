@@ -144,7 +144,7 @@ impl nexus_host::Cluster for Raft {
 
     fn metrics(&self) -> Vec<Metric> {
         let own = self.cluster.health();
-        metrics! {
+        let mut all = metrics! {
             "cluster_is_leader" = Now(own.is_leader.into()), "Whether this member is the leader";
             "cluster_has_leader" = Now(own.has_leader.into()), "Whether this member is the leader, or has heard from one in the last half second";
             "cluster_is_drained" = Now(own.is_drained.into()), "Whether this member is drained";
@@ -154,7 +154,9 @@ impl nexus_host::Cluster for Raft {
             "cluster_members_unreachable" = Now(own.unreachable), "On the leader, the members that it has not heard from in the last half second; 0 on other members";
             "cluster_lag_entries" = Now(own.lag), "Committed entries of the root zone that this member has not applied, or on the leader, the most that a member lacks";
             "cluster_damaged_replicas" = Now(own.damaged_zones), "Zones whose replica on this member is damaged and is being rebuilt";
-        }
+        };
+        all.extend(self.disk.metrics());
+        all
     }
 
     fn admin(self: Arc<Self>, _: Arc<MemberZones>) -> Arc<dyn ClusterAdmin> {
