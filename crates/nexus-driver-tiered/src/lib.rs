@@ -61,7 +61,7 @@ pub use driver::{TieredStats, TieredStore};
 pub use encrypted::{EncryptedStore, EncryptionConfig, check_not_encrypted};
 pub use moving::{Moved, MovingStore};
 #[doc(hidden)]
-pub use shared::{SharedBucket, SharedConfig};
+pub use shared::{DiskCacheConfig, SharedBucket, SharedConfig};
 
 #[cfg(test)]
 mod tests;

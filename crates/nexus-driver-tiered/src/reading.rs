@@ -15,7 +15,7 @@ use crate::index::Location;
 use crate::pack::{self, END_BYTES, PackId, Packed};
 
 /// Larger blobs are not added to the local cache when they are read.
-const KEPT_BLOB_BYTES_MAX: u64 = 16 << 20;
+pub(crate) const KEPT_BLOB_BYTES_MAX: u64 = 16 << 20;
 
 /// The number of bytes read from the end of a pack, which usually includes the whole table of
 /// contents.

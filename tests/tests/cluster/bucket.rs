@@ -109,6 +109,25 @@ fn a_cluster_moves_to_a_bucket_one_member_at_a_time() {
 }
 
 #[test]
+fn a_member_rereads_contents_from_its_disk() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    let (store, content) = (s3.url("p"), Random::new(2).content(4 << 20));
+    cluster.take(0).kill();
+    let little_memory = vec![("NEXUS_MEMORY_CONTENT", "1MiB")];
+    cluster.start_with(0, &[settings(&store), little_memory].concat());
+    write(&cluster, 0, "/a", &content);
+    // Verification reads every blob, even those that are in memory.
+    patiently(&cluster.cli(0), "verify");
+    drop(s3);
+    assert!(read(&cluster, 0, "/a") == content);
+    let metrics = cluster.http(0).get("/metrics").ok().text();
+    let (_, hits) = metrics
+        .split_once("\nnexus_shared_bucket_cache_hits_total ")
+        .unwrap();
+    assert!(!hits.starts_with('0'), "{metrics}");
+}
+
+#[test]
 fn zones_in_a_bucket_are_backed_up_restored_and_destroyed() {
     let (s3, mut cluster) = (S3::start(), Cluster::of(1));
     let (store, cli, content) = (s3.url("p"), cluster.cli(0), text("team"));
