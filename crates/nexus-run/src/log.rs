@@ -1,5 +1,7 @@
 //! Converts a run's journal into the events that `nexus run log` prints.
 
+use std::path::Path;
+
 use nexus_kernel::Result;
 use serde::Serialize;
 
@@ -52,6 +54,10 @@ impl Run {
             process: None,
             traffic: None,
         };
+        let access = |kind: &str, by, path: &Path| Event {
+            process: Some(by),
+            ..plain(kind, self.shown(path))
+        };
         let origin = |asked| if asked { "answer" } else { "rule" };
         let event = match record {
             Record::Begun { .. } | Record::Kept { .. } | Record::Undone | Record::Pinned { .. } => {
@@ -75,16 +81,10 @@ impl Run {
                     .collect();
             }
             Record::Connected { traffic } => {
+                let outcome = |it: &Traffic| it.refused.as_ref().map_or("connect", |_| "refused");
                 let event = |traffic: Traffic| Event {
                     traffic: Some(traffic.clone()),
-                    ..plain(
-                        if traffic.refused.is_some() {
-                            "refused"
-                        } else {
-                            "connect"
-                        },
-                        traffic.host,
-                    )
+                    ..plain(outcome(&traffic), traffic.host)
                 };
                 return traffic.into_iter().map(event).collect();
             }
@@ -96,14 +96,8 @@ impl Run {
                 process: Some(by),
                 ..plain(&format!("{did:?}").to_lowercase(), self.shown(&path))
             },
-            Record::Refused { by, path } => Event {
-                process: Some(by),
-                ..plain("refused", self.shown(&path))
-            },
-            Record::Read { by, path } => Event {
-                process: Some(by),
-                ..plain("read", self.shown(&path))
-            },
+            Record::Refused { by, path } => access("refused", by, &path),
+            Record::Read { by, path } => access("read", by, &path),
             Record::Saved { steps, .. } => {
                 let files = steps.iter().filter(|step| step.is_of_file());
                 return files

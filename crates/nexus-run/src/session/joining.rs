@@ -197,7 +197,7 @@ fn follow(channel: &Channel, terminal: Option<&Arc<Terminal>>) -> io::Result<u8>
         if let Some(terminal) = terminal {
             scope.spawn(|| {
                 terminal.relay_input(ended.as_fd(), || {
-                    drop(channel.send(&Message::Signal(libc::SIGCONT), &[]))
+                    drop(channel.send(&Message::Signal(libc::SIGCONT), &[]));
                 });
             });
         }
