@@ -92,9 +92,12 @@ fn the_commands_that_doctor_prints_mend_what_it_finds() {
 #[test]
 fn doctor_names_each_member_without_cluster_required() {
     let mut cluster = Cluster::of(3);
-    for node in [1, 2] {
+    for (node, setting) in [
+        (1, ("NEXUS_CLUSTER_REQUIRED", "true")),
+        (2, ("NEXUS_METASTORE", "raft")),
+    ] {
         cluster.take(node).kill();
-        cluster.start_with(node, &[("NEXUS_CLUSTER_REQUIRED", "true")]);
+        cluster.start_with(node, &[setting]);
         cluster.wait_until_up_to_date(0, node);
     }
     let found = risks(&cluster.cli_at_any(), "personal,retention,backup");

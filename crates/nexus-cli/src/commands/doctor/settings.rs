@@ -104,7 +104,9 @@ async fn settings_of(node: &Client, url: &str, has_webhooks: bool) -> Result<Vec
         is("settings/tls.self_made", "false").await? && is("settings/tls.certificate", "").await?;
     let states = [
         (
-            is("cluster-member", "true").await? && is("settings/cluster.required", "false").await?,
+            is("cluster-member", "true").await?
+                && is("settings/cluster.required", "false").await?
+                && !is("settings/metastore", "raft").await?,
             "is a member of a cluster, and would start as an empty single node if it lost its data folder",
             "cluster.required = true",
         ),
