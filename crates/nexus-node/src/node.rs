@@ -353,6 +353,7 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
     };
     let data = drivers::needs_data_folder(&config).then_some(config.data.as_path());
     drivers::bucket::check_data_key(&config).await?;
+    drivers::bucket::remove_old_cache(&config).await;
     if joined.is_some() || data.is_some_and(DataFolder::is_of_member) {
         // A member needs extra time after its last request to hand over leadership and close its
         // stores.

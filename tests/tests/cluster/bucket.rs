@@ -114,9 +114,17 @@ fn a_member_rereads_contents_from_its_disk() {
     let (store, content) = (s3.url("p"), Random::new(2).content(4 << 20));
     cluster.take(0).kill();
     let little_memory = vec![("NEXUS_MEMORY_CONTENT", "1MiB")];
-    cluster.start_with(0, &[settings(&store), little_memory].concat());
+    let settings = [settings(&store), little_memory].concat();
+    cluster.start_with(0, &settings);
     write(&cluster, 0, "/a", &content);
     // Verification reads every blob, even those that are in memory.
+    patiently(&cluster.cli(0), "verify");
+    let cache = cluster.home(0).data().join("shared-bucket-cache");
+    cluster.take(0).kill();
+    let copy = cache.read_dir().unwrap().next().unwrap().unwrap().path();
+    cluster.start_with(0, &settings);
+    assert!(!copy.exists());
+
     patiently(&cluster.cli(0), "verify");
     drop(s3);
     assert!(read(&cluster, 0, "/a") == content);

@@ -7,7 +7,7 @@
 use std::fs;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_service_api::Entropy;
@@ -23,7 +23,7 @@ const COPIES_EXPECTED: usize = 32;
 
 /// The settings of the disk cache of a [`SharedBucket`](super::SharedBucket).
 pub struct DiskCacheConfig {
-    /// The folder of the copies, which is emptied before its first use.
+    /// The folder of the copies. The caller removes what an earlier process left there.
     pub folder: PathBuf,
     /// The most that the copies may take together.
     pub bytes_max: u64,
@@ -38,7 +38,6 @@ pub(super) struct DiskCache {
     config: DiskCacheConfig,
     entropy: Arc<dyn Entropy>,
     copies: Cache<Name, Arc<CachedFile>, Sizes>,
-    emptied: Once,
 }
 
 struct CachedFile {
@@ -63,7 +62,6 @@ impl DiskCache {
             config,
             entropy,
             copies,
-            emptied: Once::new(),
         }
     }
 
@@ -109,7 +107,6 @@ impl DiskCache {
 
     fn write(&self, name: Name, bytes: &[u8]) -> io::Result<()> {
         let folder = &self.config.folder;
-        self.emptied.call_once(|| _ = fs::remove_dir_all(folder));
         fs::create_dir_all(folder)?;
         if !(self.config.has_room)() {
             self.forget_all(|_| true);
@@ -156,7 +153,7 @@ impl CachedFile {
 
 impl Drop for CachedFile {
     fn drop(&mut self) {
-        // A file that stays is useless without the key, and goes when the folder is next emptied.
+        // A file that stays is useless without the key, and goes at the next start.
         _ = fs::remove_file(&self.path);
     }
 }

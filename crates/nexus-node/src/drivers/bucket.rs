@@ -22,6 +22,7 @@ mod index;
 mod shared;
 
 pub(crate) use encryption::{check_data_key, connect};
+pub(crate) use shared::remove_old_cache;
 pub(super) use shared::{SharedContents, shared_contents};
 
 /// The name of the cache folder for a bucket.

@@ -54,3 +54,5 @@ pub(crate) async fn connect(
 pub(crate) async fn check_data_key(_: &Config) -> Result<()> {
     Ok(())
 }
+
+pub(crate) async fn remove_old_cache(_: &Config) {}

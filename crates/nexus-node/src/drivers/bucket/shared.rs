@@ -7,7 +7,7 @@ use nexus_driver_tiered::{DiskCacheConfig, SharedBucket, SharedConfig};
 use nexus_fs::Stores;
 use nexus_host::SharedZone;
 use nexus_kernel::{ObjectStore, Result};
-use nexus_platform::folders::disk_space;
+use nexus_platform::folders::{disk_space, remove_folder};
 use nexus_platform::managed::Opened;
 use nexus_platform::store_uri::location_of;
 use nexus_service_api::SystemEntropy;
@@ -48,6 +48,16 @@ fn cache(config: &Config) -> Option<DiskCacheConfig> {
         bytes_max: config.object_cache.bytes_max,
         has_room: Box::new(move || disk_space(&disk).is_some_and(|(free, _)| free >= needed)),
     })
+}
+
+/// Removes the copies that a killed node left in its cache. Their keys are gone.
+pub(crate) async fn remove_old_cache(config: &Config) {
+    if let Some(cache) = cache(config)
+        && cache.folder.exists()
+        && let Err(error) = remove_folder(&cache.folder).await
+    {
+        tracing::warn!(%error, "the old disk cache still takes space; delete its folder");
+    }
 }
 
 async fn connect(config: Arc<Config>, uri: StoreUri) -> Result<Arc<dyn ObjectStore>> {
