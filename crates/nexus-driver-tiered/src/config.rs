@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+/// Larger blobs are not added to the local cache when they are read.
+pub(crate) const KEPT_BLOB_BYTES_MAX: u64 = 16 << 20;
+
 /// The store that must have a blob before its put is acknowledged as durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acknowledge {

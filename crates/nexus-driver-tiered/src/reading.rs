@@ -9,13 +9,11 @@ use nexus_kernel::{Blob, ByteStream, Kind, ObjectKey, Result};
 
 use crate::backlog::Stored;
 use crate::completion::RunToCompletion;
+use crate::config::KEPT_BLOB_BYTES_MAX;
 use crate::driver::Core;
 use crate::error::{damaged, missing};
 use crate::index::Location;
 use crate::pack::{self, END_BYTES, PackId, Packed};
-
-/// Larger blobs are not added to the local cache when they are read.
-pub(crate) const KEPT_BLOB_BYTES_MAX: u64 = 16 << 20;
 
 /// The number of bytes read from the end of a pack, which usually includes the whole table of
 /// contents.

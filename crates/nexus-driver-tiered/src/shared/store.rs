@@ -18,9 +18,9 @@ use super::epoch::Epoch;
 use super::index::{self, Indexed, blob_row, object_row, use_reserve};
 use super::objects::blobs_at;
 use super::{Zone, count};
+use crate::config::KEPT_BLOB_BYTES_MAX;
 use crate::error::{missing, moved_wrong};
 use crate::moving::merge_pages;
-use crate::reading::KEPT_BLOB_BYTES_MAX;
 
 /// The maximum size of a blob. The filesystem's blobs are at most about 4 MiB.
 const BLOB_BYTES_MAX: usize = 32 << 20;
