@@ -52,8 +52,15 @@ pub(crate) enum ObjectDriver {
 #[derive(Clone)]
 pub(crate) struct Schemes<D> {
     role: StoreRole,
-    /// A scheme without a driver is one that this build lacks, or that the node serves itself.
-    entries: Vec<(&'static str, Support, Option<D>)>,
+    entries: Vec<Entry<D>>,
+}
+
+#[derive(Clone)]
+struct Entry<D> {
+    scheme: &'static str,
+    support: Support,
+    /// `None` if this build lacks the driver, or the node serves the scheme itself.
+    driver: Option<D>,
 }
 
 impl<D> Schemes<D> {
@@ -64,47 +71,56 @@ impl<D> Schemes<D> {
         }
     }
 
-    fn available(&self) -> Vec<&'static str> {
-        self.entries
-            .iter()
-            .filter(|it| it.1 == Support::Built)
-            .map(|it| it.0)
-            .collect()
+    fn find(&self, scheme: &str) -> Option<&Entry<D>> {
+        self.entries.iter().find(|it| it.scheme == scheme)
+    }
+
+    fn driver(&self, uri: &StoreUri) -> Option<&D> {
+        self.find(uri.scheme())?.driver.as_ref()
     }
 
     fn add(&mut self, scheme: &'static str, driver: D) -> Result<()> {
-        check_free(scheme, self.entries.iter().map(|it| it.0).collect())?;
-        self.entries.push((scheme, Support::Built, Some(driver)));
+        check_free(scheme, self.entries.iter().map(|it| it.scheme).collect())?;
+        self.entries.push(Entry {
+            scheme,
+            support: Support::Built,
+            driver: Some(driver),
+        });
         Ok(())
     }
 
     /// Takes the schemes that have no driver, so that they mean the same in every build.
     pub(crate) fn reserve(&mut self, schemes: &[&'static str], support: Support) {
         for scheme in schemes {
-            if self.entries.iter().all(|it| it.0 != *scheme) {
-                self.entries.push((scheme, support, None));
+            if self.find(scheme).is_none() {
+                self.entries.push(Entry {
+                    scheme,
+                    support,
+                    driver: None,
+                });
             }
         }
     }
 
     pub(crate) fn check(&self, uri: &StoreUri) -> Result<()> {
-        match self.available().contains(&uri.scheme()) {
-            true => Ok(()),
-            false => Err(self.missing(uri)),
+        match self.find(uri.scheme()) {
+            Some(entry) if entry.support == Support::Built => Ok(()),
+            _ => Err(self.missing(uri)),
         }
     }
 
     pub(crate) fn get(&self, uri: &StoreUri) -> Result<&D> {
-        let entry = self.entries.iter().find(|it| it.0 == uri.scheme());
-        entry
-            .and_then(|it| it.2.as_ref())
-            .ok_or_else(|| self.missing(uri))
+        self.driver(uri).ok_or_else(|| self.missing(uri))
     }
 
     pub(crate) fn missing(&self, uri: &StoreUri) -> Error {
-        let entry = self.entries.iter().find(|it| it.0 == uri.scheme());
-        self.role
-            .missing(uri, entry.map(|it| it.1), &self.available())
+        let support = self.find(uri.scheme()).map(|it| it.support);
+        let built = self
+            .entries
+            .iter()
+            .filter(|it| it.support == Support::Built);
+        let available = Vec::from_iter(built.map(|it| it.scheme));
+        self.role.missing(uri, support, &available)
     }
 }
 
@@ -229,15 +245,9 @@ impl Registry {
     }
 
     pub(crate) fn is_bucket(&self, uri: &StoreUri) -> bool {
-        match self
-            .0
-            .objects
-            .entries
-            .iter()
-            .find(|it| it.0 == uri.scheme())
-        {
-            Some((.., Some(driver))) => matches!(driver, ObjectDriver::Bucket(_)),
-            _ => ["s3", "gs", "az"].contains(&uri.scheme()),
+        match self.0.objects.driver(uri) {
+            Some(driver) => matches!(driver, ObjectDriver::Bucket(_)),
+            None => ["s3", "gs", "az"].contains(&uri.scheme()),
         }
     }
 }

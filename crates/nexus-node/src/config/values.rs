@@ -276,7 +276,7 @@ pub(super) fn budget(text: &str) -> Parsed<Option<u64>> {
 }
 
 /// Reads a URL, or the name of a deployment. The members of a cluster keep their rows in redb too.
-pub(super) fn metastore(text: &str) -> Result<StoreUri, &'static str> {
+pub(super) fn metastore(text: &str) -> Parsed<StoreUri> {
     if matches!(text, "local" | "raft") {
         "redb:"
     } else {
@@ -285,6 +285,6 @@ pub(super) fn metastore(text: &str) -> Result<StoreUri, &'static str> {
     .parse()
 }
 
-pub(super) fn is_raft(text: &str) -> Result<bool, &'static str> {
+pub(super) fn is_raft(text: &str) -> Parsed<bool> {
     Ok(text == "raft")
 }
