@@ -63,7 +63,7 @@ impl Run {
         let entry = self.state.stage.get(path).filter(|it| it.placeholder);
         entry
             .and_then(|it| it.now.as_ref())
-            .is_some_and(|it| matches!(self.contents.size_of(it), Ok(0)))
+            .is_some_and(|it| self.contents.is_empty(it))
     }
 
     pub(crate) fn fate(&self, settings: &Settings, path: &Path) -> Fate<'_> {

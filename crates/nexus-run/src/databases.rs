@@ -61,8 +61,7 @@ impl Contents {
         database: &Path,
         state_of: impl Fn(&Path) -> Option<FileState>,
     ) -> io::Result<Option<FileState>> {
-        let is_filled =
-            |log: &PathBuf| state_of(log).is_some_and(|it| !matches!(self.size_of(&it), Ok(0)));
+        let is_filled = |log: &PathBuf| state_of(log).is_some_and(|it| !self.is_empty(&it));
         let main = match state_of(database) {
             Some(main)
                 if sqlite::logs_of(database).iter().any(is_filled)

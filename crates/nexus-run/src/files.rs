@@ -114,6 +114,11 @@ impl Contents {
             .transpose()
     }
 
+    /// Returns whether a state is known to have no bytes.
+    pub(crate) fn is_empty(&self, state: &FileState) -> bool {
+        matches!(self.size_of(state), Ok(0))
+    }
+
     /// Returns an entry that holds on to the present state of a real path, unless the file has just gone.
     pub(crate) fn hold(&self, path: &Path, state: &FileState) -> io::Result<Option<Entry>> {
         let Some(stamp) = state.stamp() else {

@@ -135,7 +135,7 @@ impl Run {
                 && entry
                     .now
                     .as_ref()
-                    .is_some_and(|it| matches!(self.contents.size_of(it), Ok(0)));
+                    .is_some_and(|it| self.contents.is_empty(it));
             is_data && !is_torn && settings.keeps_on_drop(path)
         });
         let selection = Selection(files.map(|(path, _)| path.clone()).collect());

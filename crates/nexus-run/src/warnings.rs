@@ -84,7 +84,7 @@ impl Run {
             && change
                 .to
                 .as_ref()
-                .is_some_and(|it| it.is_file() && matches!(self.contents.size_of(it), Ok(0)));
+                .is_some_and(|it| it.is_file() && self.contents.is_empty(it));
         let is_inert = is_empty && mode == Some(0o100_644) && !top.ends_with("hooks")
             || of_git.is_some() && path.extension().is_some_and(|it| it == "sample");
         let goes_with_parent = mode.is_none()

@@ -17,9 +17,10 @@ impl View {
             Some(entry) if entry.database || database == path => return Ok(()),
             Some(entry) => {
                 // SQLite creates the journal of a new database before it writes the header.
-                let is_empty = entry.now.as_ref().is_some_and(|it| {
-                    it.is_file() && matches!(self.run.contents.size_of(it), Ok(0))
-                });
+                let is_empty = entry
+                    .now
+                    .as_ref()
+                    .is_some_and(|it| it.is_file() && self.run.contents.is_empty(it));
                 if !(is_empty && self.real(path)?.is_none() || self.run.is_database(database)) {
                     return Ok(());
                 }
