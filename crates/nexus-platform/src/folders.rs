@@ -7,9 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
-
-/// The folder or bucket prefix that contains the zones other than the root zone.
-pub const ZONES: &str = "zones";
+pub use nexus_store_api::store_uri::ZONES;
 
 /// Returns the folder of the zone with this id.
 pub fn zone_folder(data: &Path, id: &str) -> PathBuf {

@@ -79,6 +79,8 @@ fn with_moved_code(levels: &Targets) -> Targets {
     for (old, new) in [
         ("nexus_server", "nexus_app"),
         ("nexus_node", "nexus_host"),
+        ("nexus_node", "nexus_backends"),
+        ("nexus_node::drivers", "nexus_backends"),
         ("nexus_node", "nexus_platform"),
         ("nexus_node", "nexus_driver_otlp"),
         ("nexus_fuse", "nexus_fuse_engine"),

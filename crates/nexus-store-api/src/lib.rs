@@ -7,6 +7,7 @@
 //! * [`RecordStore`] holds SQL [tables] that describe a zone, filled from a [`RecordSource`].
 //! * [`CacheStore`] holds data that may be lost: counters, cached copies and notifications.
 //! * [`DerivedStore`] holds texts, indexes and vectors that are computed from file contents.
+//! * [`store_uri`] and [`address`] parse the URLs of stores.
 //! * [`Listeners`] delivers a cache driver's messages to local subscribers.
 //! * [`KeyLocks`] lets a driver send the changes to one object in the order in which they were
 //!   made.
@@ -14,15 +15,25 @@
 //! * [`list_blobs`] and [`check_blob_prefix`] help drivers that keep blobs in a bucket.
 #![deny(missing_docs)]
 
+pub mod address;
 mod buckets;
 mod cache;
+#[doc(hidden)]
+pub mod catalog;
 mod derived;
 mod external;
+#[doc(hidden)]
+pub mod guards;
 mod key_locks;
 mod listeners;
 mod managed;
+#[doc(hidden)]
+pub mod opened;
+#[doc(hidden)]
+pub mod probe;
 mod progress;
 mod records;
+pub mod store_uri;
 mod tokens;
 
 pub use buckets::{check_blob_prefix, folder_prefix, is_loopback, list_blobs};

@@ -12,9 +12,9 @@ use nexus_kernel::{
     Metastore, MetastoreSnapshot, ObjectKey, ObjectMeta, ObjectPage, ObjectStore, Page, PutOptions,
     PutOutcome, RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
-use nexus_store_api::Managed;
 
-use crate::managed::Monitor;
+use crate::Managed;
+use crate::opened::Monitor;
 
 struct Guarded {
     store: Arc<dyn Metastore>,

@@ -3,7 +3,8 @@
 use std::sync::{Arc, Weak};
 
 use nexus_kernel::{Error, Result};
-use nexus_store_api::{Managed, Metric};
+
+use crate::{Managed, Metric};
 
 /// An open store, and its driver if that has metrics or must be closed.
 pub type Opened<T> = (Arc<T>, Option<Arc<dyn Managed>>);

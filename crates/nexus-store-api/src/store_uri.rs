@@ -7,7 +7,8 @@ use std::str::FromStr;
 
 use nexus_kernel::{Error, Result};
 
-use crate::folders::ZONES;
+/// The folder or bucket prefix that contains the zones other than the root zone.
+pub const ZONES: &str = "zones";
 
 const ENCRYPTED: &str = "client_encryption=true";
 
