@@ -2,6 +2,7 @@
 
 pub(crate) mod calls;
 pub(crate) mod claim;
+pub(crate) mod foreign;
 pub(crate) mod invitation;
 pub(crate) mod member;
 pub(crate) mod peer;

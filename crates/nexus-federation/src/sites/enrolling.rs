@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use nexus_api::time::nanos;
 use nexus_api::{Consistency, JoinReplica, ReplicaInvitation, ShareReplica, ShareZone, ask};
+use nexus_dispatch::AnyRequest;
 use nexus_dispatch::requests::Raw;
 use nexus_kernel::{Error, Outcome, Result};
 use nexus_macros::compile_once;
@@ -12,7 +13,7 @@ use nexus_services::register::check_label;
 use nexus_services::task::run_to_completion;
 
 use super::group::{Group, Invite, Member, SITES_MAX, check_voters};
-use super::line::{connect, is_down, watched};
+use super::line::{connect, is_down};
 use super::messages::{Enrolment, ModeCall, Welcome, from_json, to_json, unreadable};
 use super::roster::Roster;
 use super::status::notes;
@@ -323,7 +324,7 @@ impl Roster {
             invitation_secret: ticket.secret.clone(),
             site: to_json(&site),
         };
-        let reply = watched(&client, Box::pin(client.call(Raw(request)))).await;
+        let reply = self.call_site(&client, AnyRequest::new(Raw(request))).await;
         from_json(&reply.ok_or_else(|| is_down().outcome_unknown())??)
     }
 

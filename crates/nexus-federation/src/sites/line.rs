@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use nexus_client::{Client, Options};
+use nexus_client::Client;
 use nexus_dispatch::requests::Raw;
-use nexus_kernel::{Error, Kind, Result};
+use nexus_dispatch::{AnyRequest, Caller};
+use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_proto::v1::{DescribePeerRequest, SiteMessage, SiteReply};
+use nexus_proto::v1::{SiteMessage, SiteReply};
 use nexus_service_api::{Context, Principal, PrincipalKind, Rights};
 use nexus_services::task::run_to_completion;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::group::{Credential, REMOVED};
 use super::messages::{
@@ -23,10 +23,14 @@ use crate::records::Address;
 use crate::site::{Located, Site};
 use crate::sites::mechanisms::{SITE_MESSAGE_BYTES_MAX, SiteId};
 use crate::transport::calls::Call;
+use crate::transport::foreign::Foreign;
 
-/// While a call waits, the site is probed at this interval, and has this long to answer a probe.
-const PROBE_EVERY: Duration = Duration::from_secs(3);
-const PROBE_WITHIN: Duration = Duration::from_secs(7);
+const SITE: Foreign = Foreign {
+    kind: "site",
+    probe_every: Duration::from_secs(3),
+    probe_within: Duration::from_secs(7),
+    must_be_available: false,
+};
 /// One step of a change of mode can copy the whole zone.
 const CALL_WITHIN: Duration = Duration::from_secs(3600);
 /// The zone of a site's principal. No zone has this name, so the principal has no rights.
@@ -45,48 +49,19 @@ fn unknown_site() -> Error {
 
 #[compile_once]
 pub(super) async fn connect(address: &Address) -> Result<Client> {
-    let connecting = Client::connect_trusting(
-        address.url.trim_end_matches('/'),
-        Options::default(),
-        address.trust()?,
-    );
-    match timeout(PROBE_WITHIN, connecting).await {
-        Ok(Ok(client)) => Ok(client),
-        Ok(Err(error)) if error.kind() != Kind::Unavailable => Err(Error::unavailable(format!(
-            "cannot trust the site: {}",
-            error.message()
-        ))),
-        _ => Err(is_down().with("url", &address.url)),
-    }
-}
-
-/// Awaits a call. Returns `None` if the site stops answering probes, or takes too long.
-pub(super) async fn watched(
-    client: &Client,
-    call: BoxFuture<'_, Result<Raw<SiteReply>>>,
-) -> Option<Result<Bytes>> {
-    let probing = async {
-        loop {
-            sleep(PROBE_EVERY).await;
-            if timeout(
-                PROBE_WITHIN,
-                client.call(Raw(DescribePeerRequest::default())),
-            )
-            .await
-            .is_err()
-            {
-                break;
-            }
-        }
-    };
-    tokio::select! {
-        biased;
-        reply = call => Some(reply.map(|it| it.0.body)),
-        _ = timeout(CALL_WITHIN, probing) => None,
-    }
+    let client = SITE.connect(address, "").await?;
+    client.ok_or_else(|| is_down().with("url", &address.url))
 }
 
 impl Roster {
+    /// Returns `None` if the site stops answering probes, or takes too long.
+    pub(super) async fn call_site(&self, site: &Client, call: AnyRequest) -> Option<Result<Bytes>> {
+        let system = Caller::new(Context::system());
+        let sending = SITE.send(site, &self.root.state.clock, &system, call);
+        let reply = timeout(CALL_WITHIN, sending).await.ok()??;
+        Some(reply.map(|it| it.into_inner::<Raw<SiteReply>>().0.body))
+    }
+
     #[compile_once]
     pub(super) async fn send(&self, to: SiteId, channel: u32, body: Bytes) -> Result<Bytes> {
         let group = self.group()?;
@@ -127,8 +102,8 @@ impl Roster {
                     .clone()
             }
         };
-        let call = Box::pin(client.call(Raw(SiteMessage { channel, body })));
-        watched(&client, call).await.unwrap_or_else(|| {
+        let call = AnyRequest::new(Raw(SiteMessage { channel, body }));
+        self.call_site(&client, call).await.unwrap_or_else(|| {
             *contact.client.lock() = None;
             Err(is_down().outcome_unknown())
         })

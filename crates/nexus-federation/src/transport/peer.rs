@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use nexus_api::{
     AcquireLock, GetSearchStatus, GetTask, NextTask, Operation, Right, SearchPassages,
 };
-use nexus_client::{Client, Options};
+use nexus_client::Client;
 use nexus_dispatch::requests::{InBucket, Raw, ReadFile, WriteFile};
-use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Remote, Request};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Request};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_proto::v1::{
@@ -18,12 +17,13 @@ use nexus_proto::v1::{
 use nexus_service_api::guest::mount_ended;
 use nexus_service_api::{Context, RETRY_AFTER_MS};
 use nexus_types::objects::{CompleteMultipart, PutObject, PutPart};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::records::{Address, Connection, MountRecord, PeerRecord};
 use crate::site::Site;
 use crate::state::Federation;
 use crate::transport::claim::{Claim, GUEST_HEADER};
+use crate::transport::foreign::Foreign;
 use crate::transport::invitation::{credential, hash, with_zone};
 
 mod checks;
@@ -32,9 +32,12 @@ mod checks;
 pub(crate) const MOVED_TO: &str = "moved_to";
 pub(crate) const MOVED_FINGERPRINT: &str = "moved_fingerprint";
 
-/// While a call waits, the peer is probed at this interval, and has this long to answer a probe.
-const PROBE_EVERY: Duration = Duration::from_secs(2);
-const PROBE_WITHIN: Duration = Duration::from_secs(6);
+const PEER: Foreign = Foreign {
+    kind: "peer",
+    probe_every: Duration::from_secs(2),
+    probe_within: Duration::from_secs(6),
+    must_be_available: true,
+};
 /// For this long after a peer did not answer, calls fail without waiting for it again.
 const LOST_FOR: Duration = Duration::from_secs(1);
 /// How long a peer that answers probes may take for a read, and for anything else. A call that is
@@ -102,61 +105,18 @@ impl PeerClient {
             Connection::Lost(then) if then.elapsed() < LOST_FOR => return Err(self.is_down()),
             _ => {}
         }
-        let address = &self.record.address;
-        let url = format!(
-            "{}/zone:{}",
-            address.url.trim_end_matches('/'),
-            self.record.zone
-        );
-        let connecting = Client::connect_trusting(&url, Options::default(), address.trust()?);
-        let client = match timeout(PROBE_WITHIN, connecting).await {
-            Ok(Ok(client)) => client,
-            Ok(Err(error)) if error.kind() != Kind::Unavailable => {
-                let refused =
-                    Error::unavailable(format!("cannot trust the peer: {}", error.message()));
-                return Err(refused.with("peer", &self.name));
-            }
-            _ => return Err(self.lose()),
-        };
+        let path = format!("/zone:{}", self.record.zone);
+        let client = PEER.connect(&self.record.address, &path).await;
+        let client = client.map_err(|why| why.with("peer", &self.name))?;
+        let client = client.ok_or_else(|| self.lose())?;
         *self.record.connection.lock() = Connection::Open(client.clone());
         Ok(client)
     }
 
     /// Returns when the peer has failed to answer a probe.
     async fn until_down(&self, client: &Client) -> Error {
-        loop {
-            sleep(PROBE_EVERY).await;
-            let probe = client.call(Raw(DescribePeerRequest::default()));
-            match timeout(PROBE_WITHIN, probe).await {
-                Ok(Err(error)) if error.kind() == Kind::Unavailable => return self.lose(),
-                Ok(_) => {}
-                Err(_) => return self.lose(),
-            }
-        }
-    }
-
-    /// Runs a call, and gives up when the peer is down or has used up `within`.
-    async fn attempt(
-        &self,
-        client: &Client,
-        is_change: bool,
-        within: Duration,
-        call: BoxFuture<'_, Result<AnyAnswer>>,
-    ) -> Result<AnyAnswer> {
-        let given_up = tokio::select! {
-            biased;
-            answer = call => return match answer {
-                Ok(answer) => Ok(answer),
-                Err(error) => Err(self.explained(error).await),
-            },
-            error = async { self.until_down(client).await } => error,
-            () = async { sleep(within).await } => self.unavailable("the peer did not answer this request in time; try again, or tell its operator"),
-        };
-        Err(if is_change {
-            given_up.outcome_unknown()
-        } else {
-            given_up
-        })
+        PEER.until_down(client).await;
+        self.lose()
     }
 
     /// Rewrites the errors that concern the connection between the clusters, and not the caller.
@@ -239,13 +199,19 @@ impl PeerClient {
         request: AnyRequest,
     ) -> Result<AnyAnswer> {
         let (is_change, within) = (request.row.right != Right::Read, time_for(&request));
-        let connected = client.clone();
-        let remote = Remote::new(
-            Arc::clone(&self.state.clock),
-            move |_| Ok(connected.clone()),
-        );
-        self.attempt(&client, is_change, within, remote.dispatch(caller, request))
-            .await
+        let sending = PEER.send(&client, &self.state.clock, caller, request);
+        let given_up = match timeout(within, sending).await {
+            Ok(Some(Ok(answer))) => return Ok(answer),
+            Ok(Some(Err(error))) => return Err(self.explained(error).await),
+            Ok(None) => self.lose(),
+            Err(_) => self.unavailable(
+                "the peer did not answer this request in time; try again, or tell its operator",
+            ),
+        };
+        Err(match is_change {
+            true => given_up.outcome_unknown(),
+            false => given_up,
+        })
     }
 
     pub(crate) async fn describe(&self) -> Result<DescribePeerResponse> {
