@@ -8,9 +8,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full};
-use nexus_app::Local;
 use nexus_dispatch::Dispatcher;
-use nexus_fs::Zone;
 use nexus_service_api::Context;
 use parking_lot::Mutex;
 use rmcp::transport::streamable_http_server::session::local::LocalSessionManager;
@@ -34,20 +32,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Creates an endpoint that serves a zone with the tools of `profile` until `closing` is
-    /// cancelled.
-    #[must_use]
-    pub fn new(
-        zone: Zone,
-        profile: Profile,
-        operations: Option<Arc<dyn Operations>>,
-        closing: CancellationToken,
-    ) -> Self {
-        let dispatcher = Arc::new(Local::of_files(zone));
-        Self::with_dispatcher(dispatcher, profile, operations, closing)
-    }
-
-    /// Like [`new`](Self::new), but sends the tools' requests to `dispatcher`.
+    /// Creates an endpoint that sends the tools' requests to `dispatcher`.
     #[doc(hidden)]
     #[must_use]
     pub fn with_dispatcher(

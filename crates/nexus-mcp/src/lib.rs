@@ -10,18 +10,17 @@
 //! The `write` tool replaces a file only if the caller has read it; see [`read_history`].
 #![deny(missing_docs)]
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_app::Local;
-use nexus_fs::Zone;
 use rmcp::transport::streamable_http_server::session::local::{LocalSessionManager, SessionConfig};
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
 use tokio_util::sync::CancellationToken;
 
 mod answer;
 mod conversations;
+#[cfg(feature = "embedding")]
+mod embedding;
 mod endpoint;
 mod fair_map;
 mod files;
@@ -45,6 +44,8 @@ mod tools;
 mod watching;
 mod workflows;
 
+#[cfg(feature = "embedding")]
+pub use embedding::{handler_factory, service};
 pub use endpoint::Endpoint;
 pub use handler::Handler;
 pub use nexus_api::WorkflowTool;
@@ -53,7 +54,10 @@ pub use profile::Profile;
 
 // The names under which these items were first released.
 #[doc(hidden)]
-pub use self::{Handler as Door, handler_factory as doors};
+pub use Handler as Door;
+#[cfg(feature = "embedding")]
+#[doc(hidden)]
+pub use handler_factory as doors;
 
 /// The maximum number of open MCP connections. Protocol versions from 2026-07-28 on are stateless
 /// and do not use any.
@@ -66,36 +70,12 @@ pub const SESSION_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
 /// [`Context`](nexus_service_api::Context) among its extensions.
 pub type Service = StreamableHttpService<Handler, LocalSessionManager>;
 
-/// Creates a service that serves a zone with the tools of `profile` until `closing` is cancelled.
-/// Above [`SESSIONS_MAX`] it refuses new MCP connections, whereas an [`Endpoint`] evicts old ones.
-#[must_use]
-pub fn service(
-    zone: Zone,
-    profile: Profile,
-    operations: Option<Arc<dyn Operations>>,
-    closing: CancellationToken,
-) -> Service {
-    let factory = handler_factory(zone, profile, operations);
-    Service::new(factory, session_manager(), config(closing))
-}
-
 fn session_manager() -> Arc<LocalSessionManager> {
     let mut sessions = SessionConfig::default();
     sessions.keep_alive = Some(SESSION_IDLE_MAX);
     let mut manager = LocalSessionManager::default();
     manager.session_config = sessions;
     Arc::new(manager)
-}
-
-/// Returns a factory that creates a [`Handler`] for each MCP connection, up to [`SESSIONS_MAX`] at
-/// a time.
-pub fn handler_factory(
-    zone: Zone,
-    profile: Profile,
-    operations: Option<Arc<dyn Operations>>,
-) -> impl Fn() -> io::Result<Handler> + Clone {
-    let dispatcher = Arc::new(Local::of_files(zone));
-    Handler::factory(dispatcher, profile, operations, SESSIONS_MAX)
 }
 
 /// Returns the configuration of the MCP HTTP transport.
