@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_kernel::Result;
 use nexus_resources::Tenant;
-use nexus_resources::memory::{self, Reservation};
+use nexus_resources::memory::{self, Budget, Reservation};
 use nexus_service_api::Principal;
 
 use crate::compute::compute;
@@ -20,9 +20,16 @@ fn tenant(zone: &Arc<Shared>, who: &Principal) -> Tenant {
         Arc::as_ptr(zone).addr(),
         who.key_id.as_ref().unwrap_or(&who.id),
     )
+    .with_budget(zone.budget.get())
 }
 
 impl Zone {
+    /// Charges the zone's work to the memory budget of its node. A zone keeps its first budget.
+    #[doc(hidden)]
+    pub fn set_budget(&self, budget: &Arc<Budget>) {
+        self.shared.budget.get_or_init(|| Arc::clone(budget));
+    }
+
     /// Returns the tenant that is charged for the CPU and memory of a caller in this zone.
     #[doc(hidden)]
     #[must_use]

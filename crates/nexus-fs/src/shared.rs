@@ -42,6 +42,7 @@ pub(crate) struct Shared {
     pub retained: OnceLock<Arc<dyn RetainedContents>>,
     /// Held while blobs are being deleted.
     pub deleting: Arc<tokio::sync::Mutex<()>>,
+    pub budget: OnceLock<Arc<nexus_resources::memory::Budget>>,
     pub housekeeping: OnceLock<Arc<HousekeepingState>>,
     /// Deleted trees that must not be purged yet.
     pub held_trees: HeldTrees,

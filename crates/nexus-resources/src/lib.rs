@@ -1,7 +1,7 @@
 //! Shares the CPU and the memory of a process between zones and keys. This crate is internal to Nexus.
 //!
 //! Every task works for a [`Tenant`]. A [`FairSemaphore`] divides a resource between tenants. [`cpu`]
-//! uses it to queue heavy work, and [`memory`] to keep requests within the process's budget.
+//! uses it to queue heavy work, and [`memory`] to keep requests within their node's budget.
 #![deny(missing_docs)]
 
 pub mod cpu;

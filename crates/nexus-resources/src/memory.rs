@@ -1,18 +1,18 @@
-//! Keeps the process within one memory budget.
+//! Keeps each node of a process within its memory [`Budget`].
 //!
 //! Requests [`reserve`] from three eighths of the budget, and their bodies from [another
 //! eighth](Pool::for_bodies). A request reserves for its body first, so neither pool waits for the other
 //! in a circle. Caches have the rest, and [shrink](on_pressure) when that is full.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
-use crate::{Capacity, FairSemaphore, Load, Permit};
+use crate::{Capacity, FairSemaphore, Load, Permit, Tenant};
 
 mod cache;
 mod pressure;
@@ -31,41 +31,93 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 const INCOMING_WAIT_MAX: Duration = Duration::from_secs(3);
 const EXHAUSTED: &str = "the node has no memory free for this request; send fewer large requests at once, or raise the setting `memory.max`";
 
-static BUDGET: OnceLock<(u64, Pool)> = OnceLock::new();
-static REFUSALS: AtomicU64 = AtomicU64::new(0);
+/// The budgets of the process, oldest first.
+static BUDGETS: RwLock<Vec<Weak<Budget>>> = RwLock::new(Vec::new());
 
 tokio::task_local! {
     /// Set within work whose memory has been reserved as a whole.
     static COVERED: ();
 }
 
-/// Sets the budget of the process, unless it has one. Without a budget, nothing is limited.
-pub fn install(bytes: u64) -> Result<()> {
-    match BUDGET.set((bytes, Pool::new(bytes / 8 * 3))) {
-        Ok(()) => pressure::watch(bytes),
-        Err(_) => Ok(()),
+/// The memory that one node may use. The functions of this module use the budget of the current
+/// [`Tenant`], or else the oldest one. Without any budget, nothing is limited.
+pub struct Budget {
+    bytes: u64,
+    pool: Pool,
+    refusals: AtomicU64,
+}
+
+impl Budget {
+    /// Adds a budget to those of the process, until it is dropped.
+    pub fn new(bytes: u64) -> Result<Arc<Self>> {
+        let (pool, refusals) = (Pool::new(bytes / 8 * 3), AtomicU64::new(0));
+        let budget = Arc::new(Self {
+            bytes,
+            pool,
+            refusals,
+        });
+        let mut all = BUDGETS.write();
+        if all.is_empty() {
+            let limit = limit().unwrap_or(u64::MAX);
+            pressure::watch(move || is_short(limit))?;
+        }
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&budget));
+        Ok(budget)
     }
 }
 
-/// Returns the budget of the process, in bytes.
+impl Tenant {
+    /// Returns this tenant on the node that has this budget.
+    #[must_use]
+    pub fn with_budget(self, budget: Option<&Arc<Budget>>) -> Self {
+        let budget = budget.map_or(0, |it| Arc::as_ptr(it).addr());
+        Self { budget, ..self }
+    }
+}
+
+fn current() -> Option<Arc<Budget>> {
+    let (id, all) = (Tenant::current().budget, BUDGETS.read());
+    let own = all.iter().find(|it| it.as_ptr().addr() == id);
+    own.into_iter().chain(&*all).find_map(Weak::upgrade)
+}
+
+/// Resident memory is known only for the whole process, so it is compared with the sum of all budgets.
+/// Only a single budget may exceed the system's `limit`.
+fn is_short(limit: u64) -> bool {
+    let (mut total, mut reserved) = (0_u64, 0);
+    for it in BUDGETS.read().iter().filter_map(Weak::upgrade) {
+        total = total
+            .saturating_add(it.bytes)
+            .min(limit.max(total).max(it.bytes));
+        reserved += it.pool.permits.load().held;
+    }
+    let used = in_use().filter(|_| total > 0).unwrap_or_default();
+    used.saturating_sub(reserved) > total / 2 || used > total / 4 * 3
+}
+
+/// Gives the process a permanent budget, unless it has one.
+pub fn install(bytes: u64) -> Result<()> {
+    static PERMANENT: OnceLock<Arc<Budget>> = OnceLock::new();
+    Budget::new(bytes).map(|new| _ = PERMANENT.set(new))
+}
+
+/// Returns the size of the budget, in bytes.
 #[must_use]
 pub fn budget() -> Option<u64> {
-    BUDGET.get().map(|(bytes, _)| *bytes)
+    current().map(|it| it.bytes)
 }
 
 /// Returns what requests have reserved, not counting their bodies.
 #[must_use]
 pub fn load() -> Load {
-    BUDGET
-        .get()
-        .map(|(_, pool)| pool.permits.load())
-        .unwrap_or_default()
+    current().map_or_else(Load::default, |it| it.pool.permits.load())
 }
 
 /// Returns the number of reservations that have waited in vain.
 #[must_use]
 pub fn refusals() -> u64 {
-    REFUSALS.load(Ordering::Relaxed)
+    current().map_or(0, |it| it.refusals.load(Ordering::Relaxed))
 }
 
 /// Returns whether an error says that no memory was free at the moment.
@@ -118,7 +170,9 @@ impl Pool {
                 permit: Some(permit),
             }),
             Err(_) => {
-                REFUSALS.fetch_add(1, Ordering::Relaxed);
+                if let Some(budget) = current() {
+                    budget.refusals.fetch_add(1, Ordering::Relaxed);
+                }
                 Err(Error::limit(EXHAUSTED)
                     .with("needed_memory", bytes)
                     .with("retry_after_ms", 1_000))
@@ -197,14 +251,14 @@ pub async fn reserve_incoming(bytes: u64) -> Result<Reservation> {
 }
 
 async fn reserve_within(bytes: u64, wait: Duration) -> Result<Reservation> {
-    match BUDGET.get().filter(|_| COVERED.try_with(|()| ()).is_err()) {
+    match current().filter(|_| COVERED.try_with(|()| ()).is_err()) {
         None => Ok(Reservation { bytes: u64::MAX, permit: None }),
-        Some((budget, _)) if bytes > budget.max(&BUDGET_MIN) / 2 => Err(Error::limit(
+        Some(budget) if bytes > budget.bytes.max(BUDGET_MIN) / 2 => Err(Error::limit(
             "the request needs more than half of the node's memory; work on a smaller part, or raise the setting `memory.max`",
         )
         .with("needed_memory", bytes)
-        .with("budget", budget)),
-        Some((_, pool)) => pool.reserve(bytes, wait).await,
+        .with("budget", budget.bytes)),
+        Some(budget) => budget.pool.reserve(bytes, wait).await,
     }
 }
 

@@ -196,7 +196,11 @@ impl State {
                 fits.then_some((zone.standing, key.standing, *zone_id, *key_id))
             })
         });
-        fitting.min().map(|(.., zone, key)| Tenant { zone, key })
+        fitting.min().map(|(.., zone, key)| Tenant {
+            zone,
+            key,
+            budget: 0,
+        })
     }
 
     fn take_next(&mut self, semaphore: &FairSemaphore) -> Option<(OnGrant, Permit)> {

@@ -46,12 +46,15 @@ pub fn is_under_pressure() -> bool {
     IS_UNDER_PRESSURE.load(Ordering::Relaxed)
 }
 
-pub(super) fn watch(budget: u64) -> Result<()> {
+pub(super) fn watch(is_short: impl Fn() -> bool + Send + 'static) -> Result<()> {
     let watcher = thread::Builder::new().name("memory".into()).spawn(move || {
         let mut expired = Instant::now();
         loop {
             thread::park_timeout(LOOK_EVERY);
-            look(budget);
+            IS_UNDER_PRESSURE.store(is_short(), Ordering::Relaxed);
+            if is_under_pressure() {
+                caches().for_each(|cache| cache.shrink());
+            }
             if expired.elapsed() >= EXPIRE_EVERY {
                 expired = Instant::now();
                 caches().for_each(|cache| cache.expire());
@@ -62,15 +65,6 @@ pub(super) fn watch(budget: u64) -> Result<()> {
         Error::unavailable("cannot start a thread; check this user's resource limits")
             .because(error)
     })
-}
-
-fn look(budget: u64) {
-    let used = super::in_use().unwrap_or_default();
-    let is_short = used.saturating_sub(super::load().held) > budget / 2 || used > budget / 4 * 3;
-    IS_UNDER_PRESSURE.store(is_short, Ordering::Relaxed);
-    if is_short {
-        caches().for_each(|cache| cache.shrink());
-    }
 }
 
 fn caches() -> impl Iterator<Item = Arc<dyn Shrink>> {
