@@ -1,39 +1,27 @@
-//! Serves a client's connection on a follower. The follower serves reads itself, and forwards all
-//! other requests to the leader.
+//! Serves reads on a follower. The gateway forwards all other requests to the leader.
 //!
 //! A read that fails on the follower is also forwarded, unless it exceeded a limit. Denials
 //! therefore appear in the leader's audit trail, and a follower that cannot serve a read, for
 //! example because it lacks the revision, only delays the client.
 
-use std::convert::Infallible;
-use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::BoxError;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
-use futures::future::{BoxFuture, ok};
-use futures::{FutureExt, StreamExt, stream};
-use hyper_util::service::TowerToHyperService;
+use futures::future::ok;
+use futures::{StreamExt, stream};
 use nexus_api::MEMBER_HEADER;
 use nexus_kernel::Kind;
-use tokio::sync::Notify;
-use tokio_util::sync::CancellationToken;
 
 use crate::credential::bearer;
 use crate::front::dispatch;
-use crate::protocol::{ERROR_HEADER, Protocol};
-use crate::read_barrier::{as_member, has_failed_as, reject_unhandled};
-use crate::request_body::complete_or_failing;
+use crate::protocol::ERROR_HEADER;
+use crate::read_barrier::has_failed_as;
 use crate::request_class::RequestClass;
-use crate::serve::{builder, client_io};
 use crate::shared::Shared;
-use crate::tls::Stream;
-use crate::upstream::Upstream;
-use crate::{App, Relay, Services};
+use crate::{App, Services};
 
 /// A read is buffered so that it can be resent to the leader, unless its body is larger or slower
 /// than these limits.
@@ -96,53 +84,4 @@ async fn kept(body: Body) -> Result<Bytes, Body> {
     Err(Body::from_stream(
         stream::once(ok(begun.freeze())).chain(pieces),
     ))
-}
-
-/// Serves a connection. It is shut down gracefully, so that the client reconnects, when `closes` is
-/// cancelled or with the first request after `until` has completed.
-pub(crate) async fn serve(
-    client: Box<dyn Stream>,
-    relay: Arc<dyn Relay>,
-    leader: Upstream,
-    until: BoxFuture<'static, ()>,
-    closes: CancellationToken,
-    silence_max: Duration,
-) -> Result<(), BoxError> {
-    let (leader, requested) = (Arc::new(leader), Arc::new(Notify::new()));
-    // If an idle connection were closed, a request that is already on its way would be lost.
-    let until = until.then({
-        let requested = Arc::clone(&requested);
-        |()| requested.notified_owned()
-    });
-    let service = tower::service_fn(move |request: http::Request<_>| {
-        requested.notify_waiters();
-        let (mut request, leader) = (complete_or_failing(request), Arc::clone(&leader));
-        let class = RequestClass::of(&request);
-        let reader = (class == RequestClass::Read)
-            .then(|| relay.reader())
-            .flatten();
-        async move {
-            if let Some(reader) = reader {
-                match Box::pin(reader.answer(request)).await {
-                    Ok(answer) => return Ok(answer),
-                    Err(unanswered) => request = *unanswered,
-                }
-            }
-            let (protocol, forwarded) = (
-                Protocol::of_request(&request),
-                leader.forward(request, class).await,
-            );
-            Ok::<_, Infallible>(
-                forwarded.unwrap_or_else(|it| as_member(reject_unhandled(protocol, &it.1))),
-            )
-        }
-    });
-    let (builder, client) = (builder(silence_max), client_io(client, silence_max));
-    let mut connection =
-        pin!(builder.serve_connection_with_upgrades(client, TowerToHyperService::new(service)));
-    tokio::select! {
-        ended = connection.as_mut() => return ended,
-        _ = closes.run_until_cancelled(until) => connection.as_mut().graceful_shutdown(),
-    }
-    connection.await
 }

@@ -9,6 +9,8 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use http::HeaderValue;
+use hyper_util::rt::TokioExecutor;
+use hyper_util::server::conn::auto::Builder;
 use nexus_app::member::{MemberParts, MemberZones};
 use nexus_app::{App, Gauges, Limits, Sample, ServedZone, Services};
 use nexus_kernel::Result;
@@ -64,6 +66,7 @@ pub struct Gateway {
     health: Arc<dyn MemberHealth>,
     id: HeaderValue,
     limits: Limits,
+    builder: Builder<TokioExecutor>,
     common: Common,
     /// The root zone, while this member leads it.
     root: RwLock<Option<Shared>>,
@@ -76,7 +79,7 @@ pub struct Gateway {
 #[nexus_macros::compile_once]
 impl Gateway {
     /// Creates the server, which does nothing until it [serves](Self::serve). `cache` is the cache
-    /// store, if the members share one.
+    /// store, if the members share one. Its buffers come from the current tenant's memory budget.
     #[must_use]
     pub fn new(
         parts: MemberParts,
@@ -96,6 +99,7 @@ impl Gateway {
             readers,
             health,
             limits,
+            builder: crate::connection::builder(limits.silence_max),
             common: Common::new(Arc::new(AllGauges(this.clone())), limits),
             root: RwLock::default(),
             peers: peers::Peers::default(),

@@ -1,4 +1,4 @@
-//! The network server of a node. One port serves gRPC, REST under `/api/v2` (described at
+//! Translates network protocols into requests. One port serves gRPC, REST under `/api/v2` (described at
 //! `/api/v2/openapi.json`), JSON-RPC under `/api/nfs`, MCP under `/mcp`, health checks and metrics.
 //! This crate is meant for users who embed Nexus.
 //!
@@ -13,6 +13,8 @@ mod authzen;
 mod base64;
 mod browsers;
 mod checksums;
+mod compat;
+mod connection;
 mod console;
 mod credential;
 mod cross_origin;
@@ -36,7 +38,6 @@ mod protocol;
 mod read_barrier;
 mod recheck;
 mod refusal;
-mod relay;
 mod replicas;
 mod request_body;
 mod request_class;
@@ -58,6 +59,7 @@ mod upstream;
 use nexus_app::audit;
 use nexus_service_api::wrong_json;
 
+pub use compat::{Relay, relay, serve_relayed};
 pub use following::Reader;
 #[doc(hidden)]
 pub use health::MemberHealth;
@@ -72,9 +74,8 @@ pub use nexus_app::{ClusterAdmin, ClusterChange, member};
 pub use nexus_app::{Federation, NewRouter, keep_revocations, mechanisms};
 #[doc(hidden)]
 pub use nexus_app::{Replicas, site_groups};
-pub use relay::{Relay, relay};
 pub use router::router;
-pub use serve::{serve, serve_relayed, serve_with};
+pub use serve::{serve, serve_with};
 pub use tls::Stream;
 
 // Former names, kept for compatibility.

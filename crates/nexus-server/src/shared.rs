@@ -9,7 +9,7 @@ use nexus_dispatch::{Dispatcher, Idempotency, ZoneClient};
 use nexus_kernel::{Error, Result};
 use nexus_mcp::{Endpoint, Profile};
 use nexus_resources::memory::Pool;
-use nexus_service_api::Context;
+use nexus_service_api::{Context, Principal};
 
 use crate::metrics::Metrics;
 use crate::shared_memory::Regions;
@@ -65,11 +65,17 @@ impl Common {
     }
 }
 
+/// Returns a tenant with the memory budget of the node that serves `app`.
+pub(crate) fn node_of(app: &App) -> nexus_resources::Tenant {
+    app.zone.tenant(&Principal::system())
+}
+
 impl Shared {
     /// Creates the state of the root zone.
     pub(crate) fn new(app: App, services: Services) -> Self {
         let zone = ServedZone::new(app, services);
-        Common::new(zone.gauges(), zone.app.limits).with(zone)
+        let common = node_of(&zone.app).sync_scope(|| Common::new(zone.gauges(), zone.app.limits));
+        common.with(zone)
     }
 
     /// Returns the zone of a request.

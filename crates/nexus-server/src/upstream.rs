@@ -20,10 +20,10 @@ use tokio::io::copy_bidirectional;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use crate::connection::STREAMS_MAX;
 use crate::protocol::Protocol;
 use crate::read_barrier::{as_member, leader_lost};
 use crate::request_class::RequestClass;
-use crate::serve::STREAMS_MAX;
 use crate::tls::Stream;
 
 /// An HTTP/1 connection that has been idle for longer is not reused, because the other node may be

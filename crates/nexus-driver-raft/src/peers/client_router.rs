@@ -1,5 +1,5 @@
 //! Routes client connections to the leader: directly if this member is the leader, and otherwise
-//! through a tunnel.
+//! through a tunnel. This serves the released `Cluster::pass_on`; a node's gateway uses lanes instead.
 //!
 //! The member at the far end of a tunnel sends one byte to signal that it is serving. Nothing is
 //! read from the client before then, so the connection can still be routed elsewhere.

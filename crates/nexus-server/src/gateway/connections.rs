@@ -15,9 +15,8 @@ use tokio::time::timeout;
 
 use super::requests::Connection;
 use super::{Gateway, Lane};
-use crate::relay::refuse;
+use crate::connection::{accept, client_io, refuse};
 use crate::request_body::complete_or_failing;
-use crate::serve::{accept, builder, client_io};
 use crate::tls::{self, Stream, Tls};
 
 /// One connection carries all of a member's own requests, so it has wider limits than a client's.
@@ -34,7 +33,7 @@ impl Gateway {
         let from_sites = crate::replicas::serve(
             self.common.clone(),
             self.member.replicas.clone(),
-            builder(self.limits.silence_max),
+            self.builder.clone(),
         );
         self.spawn(from_sites.map(Ok).boxed());
         // Forwarded connections count too, but are never refused: their own member has admitted them.
@@ -94,7 +93,7 @@ impl Gateway {
         stream: Box<dyn Stream>,
         lane: Option<Lane>,
     ) -> Result<(), BoxError> {
-        let mut builder = builder(self.limits.silence_max);
+        let mut builder = self.builder.clone();
         if lane == Some(Lane::Members) {
             builder
                 .http2()

@@ -1,31 +1,33 @@
-//! A listener that forwards its connections to be served elsewhere, for programs that embed a
-//! cluster in which one member serves all zones. A node uses the [gateway](crate::gateway) instead.
+//! The released relay of whole connections, for programs that embed a cluster in which one member
+//! serves all zones. A node does not use it: its [gateway](crate::gateway) forwards each request.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use axum::BoxError;
 use futures::future::{BoxFuture, ok};
-use hyper_util::rt::TokioIo;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
 use hyper_util::service::TowerToHyperService;
 use nexus_kernel::{Error, Result};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use crate::Limits;
-use crate::following::{self, Reader};
+use crate::connection::{accept, builder, client_io, refuse};
+use crate::following::Reader;
 use crate::protocol::Protocol;
 use crate::read_barrier::{as_member, reject_unhandled};
-use crate::serve::{accept, builder};
+use crate::request_body::complete_or_failing;
+use crate::request_class::RequestClass;
+use crate::serve::{IncomingConnection, serve_all};
 use crate::tls::{self, Stream, Tls};
 use crate::upstream::Upstream;
+use crate::{App, Limits, Services};
 
-/// How long a connection that cannot be served is kept open to return the error. The client then
-/// reconnects, and may succeed.
-const REFUSED_FOR: Duration = Duration::from_millis(500);
 const PIPE_BYTES: usize = 128 << 10;
 
 /// Forwards connections to the server that handles them.
@@ -70,6 +72,17 @@ pub async fn relay(
     }
 }
 
+/// Like [`serve_with`](crate::serve_with), for connections that a [`relay`] has accepted.
+pub async fn serve_relayed(
+    connections: BoxStream<'static, Box<dyn Stream>>,
+    app: App,
+    services: Services,
+    shutdown: impl Future<Output = ()>,
+) {
+    let relayed = connections.map(IncomingConnection::Relayed);
+    serve_all(relayed.boxed(), app, services, shutdown).await;
+}
+
 async fn take(
     stream: TcpStream,
     tls: Option<Tls>,
@@ -112,22 +125,54 @@ async fn follow(
         });
         Box::pin(ok(Box::new(own) as Box<dyn Stream>))
     }));
-    following::serve(client, to, leader, until, closes, silence_max).await
+    serve(client, to, leader, until, closes, silence_max).await
 }
 
-pub(crate) async fn refuse(
-    stream: Box<dyn Stream>,
-    why: Error,
+/// Serves a connection. It is shut down gracefully, so that the client reconnects, when `closes` is
+/// cancelled or with the first request after `until` has completed.
+async fn serve(
+    client: Box<dyn Stream>,
+    relay: Arc<dyn Relay>,
+    leader: Upstream,
+    until: BoxFuture<'static, ()>,
+    closes: CancellationToken,
     silence_max: Duration,
 ) -> Result<(), BoxError> {
-    let why = Arc::new(why);
-    let refuse = tower::service_fn(move |request: http::Request<_>| {
-        ok::<_, Infallible>(as_member(reject_unhandled(
-            Protocol::of_request(&request),
-            &why,
-        )))
+    let (leader, requested) = (Arc::new(leader), Arc::new(Notify::new()));
+    // If an idle connection were closed, a request that is already on its way would be lost.
+    let until = until.then({
+        let requested = Arc::clone(&requested);
+        |()| requested.notified_owned()
     });
-    let builder = builder(silence_max);
-    let refusing = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(refuse));
-    tokio::time::timeout(REFUSED_FOR, refusing).await?
+    let service = tower::service_fn(move |request: http::Request<_>| {
+        requested.notify_waiters();
+        let (mut request, leader) = (complete_or_failing(request), Arc::clone(&leader));
+        let class = RequestClass::of(&request);
+        let reader = (class == RequestClass::Read)
+            .then(|| relay.reader())
+            .flatten();
+        async move {
+            if let Some(reader) = reader {
+                match Box::pin(reader.answer(request)).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(unanswered) => request = *unanswered,
+                }
+            }
+            let (protocol, forwarded) = (
+                Protocol::of_request(&request),
+                leader.forward(request, class).await,
+            );
+            Ok::<_, Infallible>(
+                forwarded.unwrap_or_else(|it| as_member(reject_unhandled(protocol, &it.1))),
+            )
+        }
+    });
+    let (builder, client) = (builder(silence_max), client_io(client, silence_max));
+    let mut connection =
+        pin!(builder.serve_connection_with_upgrades(client, TowerToHyperService::new(service)));
+    tokio::select! {
+        ended = connection.as_mut() => return ended,
+        _ = closes.run_until_cancelled(until) => connection.as_mut().graceful_shutdown(),
+    }
+    connection.await
 }
