@@ -17,12 +17,9 @@ use futures::future::BoxFuture;
 use nexus_kernel::{Kind, Metastore, ObjectKey, ObjectStore, Op, Result};
 use nexus_service_api::{Clock, Entropy};
 use nexus_store_api::{KeyLocks, Managed, Metric, metrics};
-use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OnceCell};
-use tokio::task::JoinHandle;
 
 mod background;
-mod disk_cache;
 mod epoch;
 mod error;
 mod index;
@@ -31,8 +28,6 @@ mod store;
 mod sweep;
 
 use background::Background;
-use disk_cache::DiskCache;
-pub use disk_cache::DiskCacheConfig;
 use epoch::Epoch;
 use index::Index;
 pub(crate) use objects::MARK_PREFIX;
@@ -72,7 +67,6 @@ pub struct SharedBucket {
     connected: OnceCell<Arc<dyn ObjectStore>>,
     /// The root zone, while this node may change it.
     root: parking_lot::Mutex<Weak<Zone>>,
-    cache: Option<Arc<DiskCache>>,
     counts: Counts,
 }
 
@@ -81,7 +75,6 @@ struct Counts {
     uploads: AtomicU64,
     uploaded_bytes: AtomicU64,
     reads: AtomicU64,
-    cache_hits: AtomicU64,
     failures: AtomicU64,
     moved: AtomicU64,
     orphans: AtomicU64,
@@ -110,14 +103,7 @@ impl SharedBucket {
     /// Creates the handle without contacting the bucket.
     #[must_use]
     pub fn new(config: SharedConfig) -> Arc<Self> {
-        Self::with_cache(config, None)
-    }
-
-    /// Like [`new`](Self::new), and keeps what the leaders of zones read on the local disk.
-    #[must_use]
-    pub fn with_cache(config: SharedConfig, cache: Option<DiskCacheConfig>) -> Arc<Self> {
         Arc::new(Self {
-            cache: cache.map(|cache| Arc::new(DiskCache::new(cache, Arc::clone(&config.entropy)))),
             config,
             connected: OnceCell::new(),
             root: parking_lot::Mutex::default(),
@@ -174,13 +160,10 @@ impl SharedBucket {
     pub fn metrics(&self) -> Vec<Metric> {
         let counts = &self.counts;
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        let cached = self.cache.as_ref().map_or(0, |cache| cache.bytes());
         metrics! {
             "shared_bucket_uploads" = Total(read(&counts.uploads)), "Blobs that this node stored in the bucket";
             "shared_bucket_uploaded_bytes" = Total(read(&counts.uploaded_bytes)), "Bytes that this node stored in the bucket";
             "shared_bucket_reads" = Total(read(&counts.reads)), "Blobs that this node read from the bucket";
-            "shared_bucket_cache_hits" = Total(read(&counts.cache_hits)), "Blobs that this node read from its disk cache";
-            "shared_bucket_cache_bytes" = Now(cached), "Bytes in this node's disk cache, where a blob counts for at least 64 KiB";
             "shared_bucket_failures" = Total(read(&counts.failures)), "Requests to the bucket that failed after all retries";
             "shared_bucket_moved" = Total(read(&counts.moved)), "Blobs moved to the bucket from the disks or the database";
             "shared_bucket_orphans" = Total(read(&counts.orphans)), "Unused objects that sweeps deleted";
@@ -251,29 +234,9 @@ impl Zone {
         (self.bucket.config.raise_format)(&*self.index.rows()?).await
     }
 
-    /// Returns the disk cache and an object's name in it. A follower has none, because it does not see deletions.
-    fn cached(&self, object: &str) -> Option<(&Arc<DiskCache>, disk_cache::Name)> {
-        let cache = self.bucket.cache.as_ref().filter(|_| !self.is_read_only)?;
-        Some((cache, (self.token.clone(), object.to_owned())))
-    }
-
-    /// Starts to delete the zone's copies in the disk cache.
-    fn empty_cache(&self) -> Option<JoinHandle<()>> {
-        let (cache, (token, _)) = self.cached("")?;
-        let (cache, runtime) = (Arc::clone(cache), Handle::try_current().ok()?);
-        Some(runtime.spawn_blocking(move || cache.forget_all(|name| name.0 == token)))
-    }
-
     /// Returns the old store, unless it is known to be empty.
     fn old(&self) -> Option<&dyn ObjectStore> {
         self.has_old.load(Ordering::Acquire).then_some(&*self.old)
-    }
-}
-
-impl Drop for Zone {
-    /// Another node may erase contents from now on.
-    fn drop(&mut self) {
-        self.empty_cache();
     }
 }
 

@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result};
-use nexus_platform::store_uri::StoreUri;
 use nexus_service_api::HttpClient;
 use nexus_services::accounts::{ACCOUNT_OPTION, Accounts, provider_of_scheme};
 use nexus_services::vault::Vault;
+use nexus_store_api::store_uri::StoreUri;
 use nexus_store_api::{AccessTokens, ExternalStore, OpenExternal};
 
 /// The URL option that names a credential in the vault.

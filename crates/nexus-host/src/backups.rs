@@ -10,14 +10,14 @@ use nexus_api::{
     BackupInfo, BackupStatus, CheckBackup, CreateBackup, ImportZone, ListBackups, PruneBackups,
     PrunedBackups, RestoreReport, RestoreZone, ZoneBucket, ask,
 };
+use nexus_app::{Backups, ServedZones};
 use nexus_backup::Manifest;
 use nexus_fs::At;
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_platform::folders::remove_folder;
-use nexus_platform::managed::Monitor;
-use nexus_platform::store_uri::{StoreUri, is_same_place};
-use nexus_server::{Backups, ServedZones};
 use nexus_service_api::Context;
+use nexus_store_api::opened::Monitor;
+use nexus_store_api::store_uri::{StoreUri, is_same_place};
 use tokio::sync::{Mutex, RwLock};
 
 use crate::environment::Environment;
@@ -128,7 +128,7 @@ impl NodeBackups {
         match (self.own_if_named(named), named) {
             (Some(own), _) => own.destination().await.cloned(),
             (None, Some(url)) => Destination::requested(url, &self.host.environment).await,
-            (None, None) if self.host.environment.storage.shared.is_some() => Err(Error::invalid(
+            (None, None) if self.host.capabilities().is_shared => Err(Error::invalid(
                 "the backups of a cluster or a database have no default destination; specify \
                  a folder or a bucket",
             )),
@@ -290,7 +290,7 @@ impl Backups for NodeBackups {
                 PROBE_WITHIN.as_secs()
             )),
         };
-        let own = storage.bucket.as_ref();
+        let own = storage.own_bucket();
         for zone in zones.listed().await? {
             let Some(url) = zone.bucket.as_ref().filter(|_| !zone.destroyed) else {
                 continue;

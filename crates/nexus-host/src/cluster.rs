@@ -10,15 +10,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use nexus_app::member::{MemberParts, MemberZones, Replication};
+use nexus_app::{ClusterAdmin, Replicas};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_placement::{Policy, Profile};
 use nexus_server::gateway::{Gateway, Transport};
-use nexus_server::member::{MemberParts, MemberZones, Replication};
-use nexus_server::{ClusterAdmin, Replicas};
 use nexus_services::rates::Rates;
-use nexus_store_api::Metric;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -26,10 +24,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::environment::Environment;
 use crate::open_node::OpenNode;
-use crate::shared_zones::{SharedZone, SharedZones};
 use crate::zones::ZoneStores;
 use follower::Follower;
-pub use follower::for_the_leader;
 use gauges::MemberGauges;
 
 mod follower;
@@ -40,18 +36,12 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(4);
 /// How long the requests that it is still serving or forwarding then have to finish.
 const FINISH_WITHIN: Duration = Duration::from_secs(1);
 
-/// One member's interface to the driver of its cluster. Its [`SharedZones`] open the root zone for
+/// One member's interface to the driver of its cluster. Its backend opens the root zone for
 /// the latest [term](Self::term), and any other zone by becoming its leader.
 #[async_trait]
-pub trait Cluster: SharedZones + Replication + Transport {
+pub trait Cluster: Replication + Transport {
     /// Waits until this member leads the root zone, and returns its term.
     async fn term(&self) -> Arc<dyn Term>;
-
-    /// Returns this member's replica of a zone, and a future that completes when the replica must
-    /// be reopened or this member leads the root zone.
-    async fn follow(&self, _id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)> {
-        Err(for_the_leader())
-    }
 
     /// Returns whether this member has replicas that clients may read while it follows.
     fn may_serve_reads(&self) -> bool {
@@ -60,9 +50,6 @@ pub trait Cluster: SharedZones + Replication + Transport {
 
     /// Returns the revision of this member's root zone, or why clients should use another member.
     fn check_ready(&self) -> Result<Revision>;
-
-    /// Returns this member's view of the cluster. It must not wait.
-    fn metrics(&self) -> Vec<Metric>;
 
     /// Returns what serves the API's operations on the cluster.
     fn admin(self: Arc<Self>, member: Arc<MemberZones>) -> Arc<dyn ClusterAdmin>;
@@ -111,8 +98,7 @@ impl Member {
     /// zones first.
     #[compile_once]
     pub async fn serve(&self, listener: TcpListener) -> Result<()> {
-        let mut environment = self.environment.clone();
-        environment.storage.shared = Some(self.cluster.clone());
+        let environment = self.environment.clone();
         let (cache, driver) = environment.storage.drivers.open_cache().await?;
         // The cache store in memory, which no other member sees, has no driver.
         let shared_cache = driver.is_some().then(|| Arc::clone(&cache));
@@ -129,19 +115,21 @@ impl Member {
             clock: Arc::clone(&self.environment.zone.clock),
             profile: self.profile.clone(),
             policy: self.policy,
-            replicas: sites.map(|groups| Arc::new(Replicas::new(groups))),
+            replicas: sites.map(|(_, groups)| Arc::new(Replicas::new(groups))),
         };
         let (follower, health) = (
             Arc::new(Follower::new(self)),
             Arc::new(MemberGauges::new(self, &drivers)),
         );
-        let gateway = Gateway::new(
-            parts,
-            self.cluster.clone(),
-            follower.clone(),
-            health.clone(),
-            shared_cache,
-        );
+        let gateway = self.environment.tenant().sync_scope(|| {
+            Gateway::new(
+                parts,
+                self.cluster.clone(),
+                follower.clone(),
+                health.clone(),
+                shared_cache,
+            )
+        });
         health.zones.get_or_init(|| Arc::clone(&gateway.member));
         let (member, tls) = (&gateway.member, self.environment.services.tls.clone());
         let mut serving = Box::pin(Arc::clone(&gateway).serve(listener, tls));
@@ -160,7 +148,7 @@ impl Member {
             stores
                 .close()
                 .await
-                .and(nexus_platform::managed::close(drivers).await)
+                .and(nexus_store_api::opened::close(drivers).await)
         };
         // Without a quorum, zones cannot store their last state, and need not.
         match timeout(HAND_OVER_WITHIN, closing).await {

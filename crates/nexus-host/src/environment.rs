@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_app::{NewRouter, Services, SystemFiles};
 use nexus_fs::ZoneConfig;
-use nexus_server::{NewRouter, Services, SystemFiles};
+use nexus_resources::Tenant;
+use nexus_resources::memory::Budget;
 use nexus_service_api::{Entropy, IdentityProvider, Rate};
 use nexus_services::accounts::OAuthApps;
 use nexus_services::vault::MasterKeys;
@@ -21,6 +23,8 @@ pub const CACHE_SHARE: u64 = 4;
 pub struct Environment {
     /// Where the zones are stored.
     pub storage: Storage,
+    /// The node's memory budget, if its memory is limited.
+    pub budget: Option<Arc<Budget>>,
     /// The settings of the root zone's filesystem, with the node's clock.
     pub zone: ZoneConfig,
     /// Whether new contents are compressed.
@@ -64,6 +68,10 @@ pub struct Environment {
 }
 
 impl Environment {
+    pub(crate) fn tenant(&self) -> Tenant {
+        Tenant::default().with_budget(self.budget.as_ref())
+    }
+
     /// Returns the environment of a zone with replicas at other sites. Those sites can store anything
     /// in the zone, so it gets none of this site's secrets, external stores or accounts.
     pub(crate) fn isolated(&self) -> Self {

@@ -110,7 +110,12 @@ impl ArchiveFile {
     ) -> Result<Imported> {
         let open = match self.zone.as_str() {
             ROOT_ZONE => storage.open(None).await?,
-            name => storage.stage(&*list_entry_of(storage, name).await?).await?,
+            name => {
+                storage
+                    .backend
+                    .stage(&*list_entry_of(storage, name).await?)
+                    .await?
+            }
         };
         let stores = &open.stores;
         let imported = async {

@@ -5,24 +5,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
+use nexus_app::{Gauges, Sample, SampleValue};
 use nexus_automation::Counts;
 use nexus_kernel::Result;
-use nexus_platform::managed::Monitor;
-use nexus_server::{Gauges, Sample, SampleValue};
+use nexus_resources::Tenant;
+use nexus_store_api::opened::Monitor;
 use nexus_store_api::{Managed, Metric, MetricValue, metrics};
 
 mod machine;
 
-/// The metrics of some drivers, and those of the process and of the disk with the data folder.
-pub(crate) struct DriverGauges(pub Monitor, pub Option<PathBuf>);
+/// The metrics of some drivers, and those of the data folder's disk and the tenant's node.
+pub(crate) struct DriverGauges(pub Monitor, pub Option<PathBuf>, pub Tenant);
 
 impl Gauges for DriverGauges {
     fn sample(&self) -> Vec<Sample> {
-        let all = self
-            .0
-            .metrics()
-            .into_iter()
-            .chain(machine::metrics(self.1.as_deref()));
+        let machine = self.2.sync_scope(|| machine::metrics(self.1.as_deref()));
+        let all = self.0.metrics().into_iter().chain(machine);
         all.map(sample).collect()
     }
 }

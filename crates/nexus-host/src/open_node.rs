@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use nexus_app::member::MemberZones;
+use nexus_app::{App, Services, SystemFiles, Zones};
 use nexus_fs::Zone;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_placement::{Coordinator, RootFacts, Term};
 use nexus_platform::data_folder::DataFolder;
-use nexus_server::member::MemberZones;
-use nexus_server::{App, Services, SystemFiles, Zones};
 use nexus_services::identity::Keys;
 use nexus_services::rates::Rates;
 use nexus_services::zones::ZoneList;
@@ -80,8 +80,8 @@ impl OpenNode {
     pub async fn start_services(&mut self) -> Result<(App, Services)> {
         let (app, mut services, list) = Box::pin(self.start_root_services()).await?;
         let mut zones = Zones::new(list, self.others.clone(), Arc::clone(&self.others.rates));
-        if let Some(groups) = self.others.environment.storage.sites.clone() {
-            let replicas = Arc::new(nexus_server::Replicas::new(groups));
+        if let Some((_, groups)) = self.others.environment.storage.sites.clone() {
+            let replicas = Arc::new(nexus_app::Replicas::new(groups));
             services.mechanisms.consensus = Some(replicas.clone());
             zones.replicas = Some(replicas);
         }

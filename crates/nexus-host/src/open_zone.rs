@@ -4,13 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
+use nexus_app::mechanisms::Synchroniser;
+use nexus_app::{App, Federation, Jobs, Limits, Services};
 use nexus_automation::{Automation, Hooks, ZoneContext};
 use nexus_fs::Zone;
 use nexus_kernel::{Result, Timestamp};
 use nexus_knowledge::Knowledge;
-use nexus_platform::managed::Monitor;
-use nexus_server::mechanisms::Synchroniser;
-use nexus_server::{App, Federation, Jobs, Limits, Services};
 use nexus_services::accounts::Accounts;
 use nexus_services::audit::Audit;
 use nexus_services::authorizer::KeyAuthorizer;
@@ -21,14 +20,15 @@ use nexus_services::records::Records;
 use nexus_services::sharing::{self, Shares, SharingAuthorizer};
 use nexus_services::vault::Vault;
 use nexus_services::zones::ListedZone;
+use nexus_store_api::opened::Monitor;
 use nexus_sync::ZoneSync;
 use tokio_util::sync::CancellationToken;
 
 use crate::attached_stores::AttachedStores;
+use crate::backend::OpenStores;
 use crate::derived_storage::{count_search, count_tables};
 use crate::environment::{CACHE_SHARE, Environment};
 use crate::metrics::{AutomationCounts, DriverGauges};
-use crate::storage::OpenStores;
 
 /// An open zone. The fields are dropped in the order in which they are declared.
 #[derive(nexus_macros::SendSync)]
@@ -76,13 +76,7 @@ impl OpenZone {
             true => Zone::open_metered(stores.stores.clone(), policy, config, quota).await?,
             false => Zone::open_to_read(stores.stores.clone(), policy, config).await?,
         };
-        zone.expire_uploads_after(environment.uploads_expire_after);
-        if environment.compresses && is_writable {
-            zone.compress_contents();
-        }
-        if let Some(own) = &environment.backups.own_bucket {
-            zone.retain_contents(own.retained_of(name))?;
-        }
+        configure(&zone, name, is_writable, environment)?;
         let parts = KeyParts {
             zone: name.into(),
             settings: zone.settings(),
@@ -177,7 +171,7 @@ impl OpenZone {
         let store = storage.drivers.derived_store(folder, in_database);
         let (index, reserve) = (folder.join("search"), storage.disk_reserve_bytes);
         count_search(zone, store.as_ref(), index.clone());
-        Ok(Some(match storage.is_durable {
+        Ok(Some(match storage.backend.capabilities().is_durable {
             true => Knowledge::on_disk(zone, means, store, index, reserve),
             false => Knowledge::new(zone, means, store),
         }))
@@ -265,7 +259,11 @@ impl OpenZone {
             keys: Arc::new(self.keys.clone()),
             clock: Arc::clone(&environment.zone.clock),
             entropy: Arc::clone(&environment.entropy),
-            gauges: Arc::new(DriverGauges(self.monitor(), self.folder.clone())),
+            gauges: Arc::new(DriverGauges(
+                self.monitor(),
+                self.folder.clone(),
+                environment.tenant(),
+            )),
             limits: Limits::default(),
             closing: CancellationToken::new(),
         };
@@ -313,6 +311,20 @@ impl OpenZone {
         ));
         self.stores.close_after(closed).await
     }
+}
+
+fn configure(zone: &Zone, name: &str, is_writable: bool, environment: &Environment) -> Result<()> {
+    if let Some(budget) = &environment.budget {
+        zone.set_budget(budget);
+    }
+    zone.expire_uploads_after(environment.uploads_expire_after);
+    if environment.compresses && is_writable {
+        zone.compress_contents();
+    }
+    if let Some(own) = &environment.backups.own_bucket {
+        zone.retain_contents(own.retained_of(name))?;
+    }
+    Ok(())
 }
 
 fn attached_stores(

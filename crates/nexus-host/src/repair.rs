@@ -9,15 +9,16 @@ use nexus_api::ROOT_ZONE;
 use nexus_kernel::{Result, Timestamp};
 use nexus_platform::data_folder::repairing::copy_files;
 use nexus_platform::folders::{ZONES, make_folder, remove_folder, zone_folder};
-use nexus_platform::managed::Monitor;
-use nexus_platform::store_uri::StoreUri;
 use nexus_repair::{Backups, DamagedZone, Finding, FindingKind, Report, ZoneRepair};
 use nexus_service_api::{Clock, SystemClock};
 use nexus_services::register::check_label;
 use nexus_services::zones::{ListedZone, SERVICE, ZoneList};
+use nexus_store_api::opened::Monitor;
+use nexus_store_api::store_uri::StoreUri;
 
+use crate::backend::OpenStores;
 use crate::backups::Destination;
-use crate::storage::{OfflineRoot, OpenStores, Storage};
+use crate::storage::{OfflineRoot, Storage};
 
 /// Opens the damaged stores of a zone, given its damaged folder and its new folder.
 type Salvager<'a> = dyn Fn(Option<&ListedZone>, &Path, &Path) -> Result<Box<dyn DamagedZone>> + 'a;
@@ -48,7 +49,7 @@ pub async fn backups_for_repair(
     newest: Option<u64>,
 ) -> Result<Option<Backups>> {
     let is_requested = source.is_some() || newest.is_some();
-    if !is_requested && storage.bucket.is_none() {
+    if !is_requested && storage.own_bucket().is_none() {
         return Ok(None);
     }
     let repository = Destination::to_read(source, storage).await?.repository;

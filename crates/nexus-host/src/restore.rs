@@ -9,16 +9,16 @@ use nexus_fs::Stores;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_platform::data_folder::restoring::{set_unfinished, unfinished};
-use nexus_platform::managed;
-use nexus_platform::probe::has_rows;
-use nexus_platform::store_uri::is_same_place;
 use nexus_service_api::Context;
 use nexus_services::identity::KeyParts;
 use nexus_services::zones::{ListedZone, ZoneList};
+use nexus_store_api::probe::has_rows;
+use nexus_store_api::store_uri::is_same_place;
 
+use crate::backend::OpenStores;
 use crate::backups::{Destination, Record, Scratch};
 use crate::import::import_stream;
-use crate::storage::{OfflineRoot, OpenStores, Storage};
+use crate::storage::{OfflineRoot, Storage};
 
 /// Lists the backups in a folder or bucket, oldest first. The default source is the node's own
 /// bucket.
@@ -79,7 +79,7 @@ impl Restore {
                  that restore, or specify a new folder with --data",
             ));
         }
-        let buckets = from.bucket.as_ref().zip(storage.bucket.as_ref());
+        let buckets = from.bucket.as_ref().zip(storage.own_bucket());
         let is_own = buckets.is_some_and(|((one, _), own)| is_same_place(one, own));
         Ok(Self {
             is_in_place: backup.metadata_only && is_own,
@@ -99,7 +99,7 @@ impl Restore {
         let (root, others) = zones
             .split_first()
             .expect("a manifest always has a root zone");
-        if !self.is_resumed && is_used(storage).await? {
+        if !self.is_resumed && storage.backend.has_root().await? {
             return Err(Error::conflict(
                 "these stores already hold a node's data, and a restore never overwrites \
                  data; specify a new folder with --data, or restore one zone into the \
@@ -117,7 +117,10 @@ impl Restore {
         let listed = Box::pin(listed).await;
         let listed = root.close_after(listed).await?;
         for (listed, backup) in listed.iter().zip(others) {
-            reports.push(self.zone(storage.stage(listed).await?, backup).await?);
+            reports.push(
+                self.zone(storage.backend.stage(listed).await?, backup)
+                    .await?,
+            );
         }
         set_unfinished(&self.data, None)?;
         Ok(reports)
@@ -165,22 +168,6 @@ impl Restore {
         source.close().await;
         report
     }
-}
-
-/// Returns whether the stores already have a root zone. It opens no bucket, because that could take
-/// the bucket over.
-async fn is_used(storage: &Storage) -> Result<bool> {
-    let (metastore, drivers) = if storage.shared.is_some() {
-        let root = storage.open(None).await?;
-        (root.stores.metastore, root.managed)
-    } else {
-        let (metastore, driver) = storage.drivers.open_metastore()?;
-        (metastore, Vec::from_iter(driver))
-    };
-    let has_rows = has_rows(&*metastore).await;
-    drop(metastore);
-    managed::close(drivers).await?;
-    Ok(has_rows? == Some(true))
 }
 
 /// Makes the root zone's list of zones match the manifest. The two may differ, because zones are

@@ -2,26 +2,24 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_api::RestoreReport;
+use nexus_app::{App, Services, ZoneHost};
 use nexus_fs::{Stores, Zone};
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_placement::RootFacts;
-use nexus_platform::folders::{
-    ZONES, disk_space, make_folder, missing, remove_folder, zone_folder,
-};
-use nexus_platform::managed::Monitor;
-use nexus_server::{App, Services, ZoneHost};
+use nexus_platform::folders::{ZONES, disk_space};
 use nexus_service_api::Clock;
 use nexus_services::identity::InForce;
 use nexus_services::rates::Rates;
 use nexus_services::zones::ListedZone;
+use nexus_store_api::opened::Monitor;
 use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinSet;
 
+use crate::backend::{Backend, Capabilities};
 use crate::environment::Environment;
 use crate::import::import_stream;
 use crate::open_zone::OpenZone;
@@ -64,7 +62,7 @@ impl ZoneStores {
         };
         let closing: JoinSet<_> = open.into_values().map(close).collect();
         let closed = closing.join_all().await;
-        if let Some(sites) = &self.environment.storage.sites {
+        if let Some((_, sites)) = &self.environment.storage.sites {
             sites.close().await;
         }
         closed.into_iter().collect()
@@ -76,34 +74,26 @@ impl ZoneStores {
         open.values().map(OpenZone::monitor).collect()
     }
 
-    /// Returns whether a backup refers to the zone's contents. Those contents are deleted with the
-    /// last such backup.
-    async fn is_in_a_backup(&self, zone: &ListedZone) -> Result<bool> {
-        match &self.environment.backups.own_bucket {
-            Some(own) if zone.bucket.is_some() => own.refers_to(&zone.id).await,
-            _ => Ok(false),
-        }
-    }
-
     async fn open_one(&self, zone: &ListedZone) -> Result<(App, Services)> {
         let isolated =
             (zone.is_shared() || zone.is_confined).then(|| Box::new(self.environment.isolated()));
         let environment = isolated.as_deref().unwrap_or(&self.environment);
-        let storage = &environment.storage;
-        let (mut stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));
-        if let (Some(records), false) = (&storage.records, stores.is_read_only) {
-            stores.records = Some(records.zone(&zone.id));
-        }
+        let (stores, rates) = (
+            environment.storage.open(Some(zone)).await?,
+            Arc::clone(&self.rates),
+        );
         let mut open = OpenZone::open(stores, Some(zone), rates, environment).await?;
         let served = open.start_services(environment).await?;
         self.open.lock().await.insert(zone.id.clone(), open);
         Ok(served)
     }
 
-    async fn release(&self, zone: &ListedZone) {
-        if let Some(shared) = &self.environment.storage.shared {
-            shared.release(&zone.id).await;
-        }
+    fn backend(&self) -> &dyn Backend {
+        &*self.environment.storage.backend
+    }
+
+    pub(crate) fn capabilities(&self) -> Capabilities {
+        self.backend().capabilities()
     }
 
     async fn close_one(&self, zone: &ListedZone) {
@@ -140,16 +130,11 @@ impl ZoneHost for ZoneStores {
     }
 
     async fn lay_out(&self, zone: &ListedZone) -> Result<()> {
-        let storage = &self.environment.storage;
-        match (&storage.shared, storage.folder_of(Some(zone))) {
-            (Some(shared), _) => shared.create(&zone.id).await,
-            (None, Some(folder)) => make_folder(&folder).await,
-            (None, None) => Ok(()),
-        }
+        self.backend().create(zone).await
     }
 
     fn is_replicated(&self) -> bool {
-        self.environment.storage.shared.is_some()
+        self.capabilities().is_shared
     }
 
     async fn open(&self, zone: &ListedZone) -> Result<(App, Services)> {
@@ -159,14 +144,12 @@ impl ZoneHost for ZoneStores {
                 "the node is stopping; retry after it has restarted",
             ));
         }
-        match self.environment.storage.folder_of(Some(zone)) {
-            _ if self.is_replicated() => self.close_one(zone).await,
-            Some(folder) if !folder.is_dir() => return Err(missing(&zone.id)),
-            _ => {}
+        if self.is_replicated() {
+            self.close_one(zone).await;
         }
         let opened = Box::pin(self.open_one(zone)).await;
         if opened.is_err() {
-            self.release(zone).await;
+            self.backend().release(zone).await;
         }
         opened
     }
@@ -176,10 +159,9 @@ impl ZoneHost for ZoneStores {
     }
 
     fn contents_store(&self) -> String {
-        let storage = &self.environment.storage;
-        match storage.is_bucket_on_hold.load(Ordering::Relaxed) {
-            true => String::new(),
-            false => storage.contents_store(),
+        match self.capabilities().uses_bucket {
+            true => self.environment.storage.contents_store(),
+            false => String::new(),
         }
     }
 
@@ -193,14 +175,13 @@ impl ZoneHost for ZoneStores {
 
     async fn close_unused(&self, zone: &ListedZone) {
         self.close_one(zone).await;
-        self.release(zone).await;
+        self.backend().release(zone).await;
     }
 
     fn identify(&self, root: &RootFacts) {
         let storage = &self.environment.storage;
-        storage
-            .is_bucket_on_hold
-            .store(root.bucket != storage.contents_store(), Ordering::Relaxed);
+        let is_same = root.bucket == storage.contents_store();
+        storage.backend.note_root_bucket(is_same);
         if let Some(records) = &storage.records {
             records.identify(Timestamp(root.origin));
         }
@@ -214,12 +195,12 @@ impl ZoneHost for ZoneStores {
         replaced: Option<&Zone>,
     ) -> Result<RestoreReport> {
         let (storage, clock) = (&self.environment.storage, &*self.environment.zone.clock);
-        if storage.data.is_none() || !storage.is_durable {
+        if storage.data.is_none() || !self.capabilities().is_durable {
             return Err(Error::unsupported(
                 "this node keeps its zones in memory, and cannot restore one; use a node with a data folder",
             ));
         }
-        let open = storage.stage(staged).await?;
+        let open = self.backend().stage(staged).await?;
         let report = async {
             let report = import_stream(&open.stores, name, archive).await?;
             if let Some(replaced) = replaced {
@@ -229,64 +210,36 @@ impl ZoneHost for ZoneStores {
         };
         let report = Box::pin(report).await;
         let report = open.close_after(report).await;
-        self.release(staged).await;
+        self.backend().release(staged).await;
         report
     }
 
     async fn can_resume_import(&self, staged: &ListedZone) -> Result<bool> {
-        let storage = &self.environment.storage;
-        let is_local = storage
-            .shared
-            .as_ref()
-            .is_none_or(|it| it.imports_locally());
-        if is_local
-            && !storage
-                .folder_of(Some(staged))
-                .is_some_and(|it| it.is_dir())
-        {
+        if !self.backend().may_be_staged(staged) {
             return Ok(false);
         }
-        let open = storage.stage(staged).await?;
+        let open = self.backend().stage(staged).await?;
         let begun = open.stores.metastore.restoring().await;
         let begun = open.close_after(begun).await;
-        self.release(staged).await;
+        self.backend().release(staged).await;
         Ok(begun?.is_some())
     }
 
     async fn replicate(&self, staged: &ListedZone) -> Result<()> {
-        match &self.environment.storage.shared {
-            Some(shared) => shared.replicate(&staged.id).await,
-            None => Ok(()),
-        }
+        self.backend().publish(staged).await
     }
 
     async fn erase(&self, zone: &ListedZone) -> Result<()> {
         self.close_one(zone).await;
-        let storage = &self.environment.storage;
-        if let Some(records) = &storage.records {
+        if let Some(records) = &self.environment.storage.records {
             records.erase(&zone.id).await?;
         }
-        let data = match (&storage.shared, &storage.data) {
-            (Some(shared), _) => {
-                shared.erase(&zone.id).await?;
-                return storage.drivers.erase_shared_objects(&zone.id).await;
-            }
-            (None, Some(data)) => data,
-            (None, None) => return Ok(()),
+        // Contents that a backup refers to are deleted with the last such backup.
+        let is_in_backup = match &self.environment.backups.own_bucket {
+            Some(own) if zone.bucket.is_some() => own.refers_to(&zone.id).await?,
+            _ => false,
         };
-        let (zones, folder) = (data.join(ZONES), zone_folder(data, &zone.id));
-        if zones.is_symlink() && !zones.exists() {
-            return Err(Error::unavailable(
-                "`zones` in the data folder is a broken symbolic link, so nothing was \
-                 erased; reconnect its disk, and destroy the zone again",
-            ));
-        }
-        // The folder is removed last. If it is missing, either everything is already erased, or the
-        // list was imported from an archive and the bucket belongs to another node.
-        if folder.exists() && !self.is_in_a_backup(zone).await? {
-            storage.drivers.erase_bucket(zone, &folder).await?;
-        }
-        remove_folder(&folder).await
+        self.backend().erase(zone, is_in_backup).await
     }
 }
 
@@ -312,7 +265,7 @@ async fn keep_revocations(
         in_force
             .revoke_others(&zone.settings(), clock.now())
             .await?;
-        nexus_server::keep_revocations(&*replaced.settings(), &*zone.settings()).await
+        nexus_app::keep_revocations(&*replaced.settings(), &*zone.settings()).await
     };
     let revoked = revoked.await;
     zone.close().await.and(revoked)

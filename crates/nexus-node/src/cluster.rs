@@ -3,14 +3,12 @@
 
 use std::time::Duration;
 
-#[cfg(feature = "driver-raft")]
-mod admin;
 #[cfg_attr(not(feature = "driver-raft"), path = "cluster/absent.rs")]
 mod commands;
 mod member;
-pub(crate) mod on_database;
 
-pub(crate) use commands::{run, start};
+pub(crate) use commands::run;
+pub(crate) use member::start;
 
 /// A member that has begun to serve.
 pub(crate) struct Started {
@@ -40,7 +38,7 @@ pub enum ClusterCommand {
     /// Print a token that lets one more node join the cluster.
     Invite {
         /// How long the token is valid, in seconds (s) or minutes (m).
-        #[arg(long, value_name = "TIME", default_value = "60m", value_parser = crate::config::some_time)]
+        #[arg(long, value_name = "TIME", default_value = "60m", value_parser = nexus_config::some_time)]
         valid: Duration,
     },
     /// Add a new data folder to a cluster. Start the node afterwards; it becomes a voter once it

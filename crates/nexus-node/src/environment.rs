@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_config::Config;
 use nexus_fs::{Housekeeper, ZoneConfig};
 use nexus_host::{BackupSettings, Environment, OwnBucket, Storage};
 use nexus_kernel::Result;
@@ -10,18 +11,13 @@ use nexus_resources::memory;
 use nexus_server::Services;
 use nexus_service_api::{Entropy, SystemEntropy};
 
-use crate::config::Config;
 use crate::{drivers, system_files};
 
 /// Builds the environment. This reads the configured secrets and installs the allocator for
-/// buffers and the memory budget, but opens no store.
+/// buffers, but opens no store.
 pub(crate) fn environment(config: &Config) -> Result<Environment> {
     drivers::buffers::install(config.buffers)?;
-    config
-        .memory_bytes_max
-        .or_else(memory::limit)
-        .map(memory::install)
-        .transpose()?;
+    let budget = config.memory_bytes_max.or_else(memory::limit);
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     let knowledge = drivers::knowledge::means(config, Arc::clone(&entropy))?;
     let mut automation = drivers::automation::means(config, &entropy)?;
@@ -37,6 +33,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
     let mut storage = drivers::zones::storage(config);
     storage.records = drivers::shared_records(config)?;
     Ok(Environment {
+        budget: budget.map(memory::Budget::new).transpose()?,
         zone: zone_config(config),
         compresses: config.compresses.unwrap_or(false),
         uploads_expire_after: config.uploads_expire_after,
@@ -77,7 +74,7 @@ fn zone_config(config: &Config) -> ZoneConfig {
 }
 
 fn backup_settings(config: &Config, storage: &Storage) -> BackupSettings {
-    let bucket = storage.bucket.clone().filter(|_| !config.read_only);
+    let bucket = storage.own_bucket().cloned().filter(|_| !config.read_only);
     BackupSettings {
         own_bucket: bucket.map(|uri| Arc::new(OwnBucket::new(uri, Arc::clone(&storage.drivers)))),
         every: config.backup_every,

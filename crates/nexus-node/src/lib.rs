@@ -14,8 +14,6 @@
 #![deny(missing_docs)]
 
 mod cluster;
-mod config;
-mod database;
 mod drivers;
 mod environment;
 mod frontends;
@@ -24,33 +22,31 @@ mod offline;
 mod parser;
 mod probe;
 mod program;
-mod registry;
-mod runtime;
 mod sandboxes;
 mod system_files;
 mod tls;
 mod traces;
 
 pub use cluster::ClusterCommand;
-pub use config::{
+pub use nexus_config::registry::{Location, Registry};
+pub use nexus_config::{
     Config, ContentConfig, HandleConfig, KeySource, MemberConfig, MemoryConfig, MountConfig,
     ProviderConfig, RawConfig, SandboxConfig, Sources, StoreConfig, TlsConfig,
 };
 pub use nexus_host::{Access, Opener};
 pub use nexus_platform::data_folder::DataFolder;
 pub use nexus_platform::logging::{LogConfig, LogFormat, SpanLayer};
-pub use nexus_platform::managed::Opened;
-pub use nexus_platform::probe::Probed;
-pub use nexus_platform::store_uri::StoreUri;
+pub use nexus_store_api::opened::Opened;
+pub use nexus_store_api::probe::Probed;
+pub use nexus_store_api::store_uri::StoreUri;
 pub use node::{MountedZone, Node, RunningNode};
 pub use offline::{ImportConfig, RestoreConfig, Restored};
 pub use parser::become_parser;
 pub use probe::Probe;
 pub use program::run_program_with;
-pub use registry::{Location, Registry};
 pub use traces::Traces;
 #[doc(hidden)]
 pub use {
-    config::paths,
+    nexus_config::paths,
     program::{command_line, run_program, run_program_with_version, setting_flags},
 };

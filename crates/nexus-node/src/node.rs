@@ -2,10 +2,13 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::{MOUNT_SESSION, ROOT_ZONE};
+use nexus_backends::access::{self, Access, Database};
+use nexus_backends::{StoreOpener, bucket};
+use nexus_config::stores::{is_database, needs_data_folder};
+use nexus_config::{Config, MountConfig};
 use nexus_host::OpenNode;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -20,14 +23,11 @@ use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{self, ClusterCommand, on_database};
-use crate::config::{Config, MountConfig};
-use crate::database::Access;
-use crate::drivers::{self, Database, StoreOpener};
+use crate::cluster::{self, ClusterCommand};
 use crate::environment::environment;
 use crate::frontends::{self, Mount};
 use crate::traces::Traces;
-use crate::{database, sandboxes, tls};
+use crate::{drivers, sandboxes, tls};
 
 /// The entry point for starting a node and for offline operations on its data.
 #[derive(Debug)]
@@ -67,8 +67,8 @@ impl Node {
         config: Config,
         stop: impl Future<Output = ()>,
     ) -> Result<Option<RunningNode>> {
-        let mut access = Access::Alone(None);
-        if drivers::is_database(&config.stores.metastore) {
+        let (config, mut access) = (drivers::checked(&config)?, Access::Alone(None));
+        if is_database(&config.stores.metastore) {
             access = tokio::select! {
                 biased;
                 taken = stand_by(&config) => taken?,
@@ -85,7 +85,7 @@ impl Node {
     /// Returns `Unsupported` in a build without cluster support. Other errors describe why the
     /// command failed.
     pub async fn cluster(config: &Config, command: ClusterCommand) -> Result<String> {
-        Box::pin(cluster::run(config, command)).await
+        Box::pin(cluster::run(&drivers::with_built_in(config)?, command)).await
     }
 }
 
@@ -98,7 +98,8 @@ impl Node {
     /// Returns `Unsupported` if a driver is not in this build or the data was written by a newer
     /// version, `Unavailable` if the address or the data is in use, and any error from the stores.
     pub async fn start(config: Config) -> Result<RunningNode> {
-        let access = database::access(&config).await?;
+        let config = drivers::checked(&config)?;
+        let access = access::access(&config).await?;
         start_on(config, access).await
     }
 
@@ -109,7 +110,8 @@ impl Node {
     /// Returns the same errors as [`start`](Self::start), and `InvalidArgument` if the directory
     /// cannot be used as a mount point.
     pub async fn mount(config: &Config, mount: &MountConfig) -> Result<MountedZone> {
-        let mut zones = open(config, database::take(config).await?, None).await?;
+        let config = &drivers::checked(config)?;
+        let mut zones = open(config, access::take(config).await?, false).await?;
         let served = match zones.has_mounts() {
             true => Some(zones.start_services().await?),
             false => None,
@@ -133,7 +135,7 @@ impl Node {
     ///
     /// Returns `Unsupported` if a driver is not in this build.
     pub fn check(config: &Config) -> Result<()> {
-        drivers::check(config)?;
+        let config = &drivers::checked(config)?;
         tls::check(config)?;
         environment(config).map(drop)
     }
@@ -158,7 +160,7 @@ impl Node {
     /// using the data, and any error from the stores.
     pub async fn copy_blobs(config: &Config) -> Result<()> {
         const LOOK_EVERY: Duration = Duration::from_millis(100);
-        drivers::check(config)?;
+        let config = &drivers::checked(config)?;
         if config.objects_from.is_none() {
             return Err(Error::invalid(
                 "no source store is configured; name one with, for example, --set \
@@ -180,7 +182,8 @@ impl Node {
     ///
     /// Returns `Unavailable` while a node is using the data.
     pub async fn make_admin_key(config: &Config) -> Result<CreatedKey> {
-        let zones = open(config, database::take(config).await?, None).await?;
+        let config = &drivers::checked(config)?;
+        let zones = open(config, access::take(config).await?, false).await?;
         let new = NewKey {
             name: "made on the node's machine".into(),
             kind: PrincipalKind::User,
@@ -327,7 +330,7 @@ impl MountedZone {
 async fn stand_by(config: &Config) -> Result<Access> {
     Node::check(config)?;
     listen(config.listen).await?;
-    database::wait_for(config).await
+    access::wait_for(config).await
 }
 
 #[compile_once]
@@ -351,20 +354,14 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
         mount: None,
         deadline: config.shutdown_deadline,
     };
-    let data = drivers::needs_data_folder(&config).then_some(config.data.as_path());
-    drivers::bucket::check_data_key(&config).await?;
-    drivers::bucket::remove_old_cache(&config).await;
+    let data = needs_data_folder(&config).then_some(config.data.as_path());
+    bucket::prepare(&config).await?;
     if joined.is_some() || data.is_some_and(DataFolder::is_of_member) {
         // A member needs extra time after its last request to hand over leadership and close its
         // stores.
         node.deadline += Duration::from_secs(10);
         let stop = node.stop.clone();
-        let started = match joined {
-            Some(joined) => {
-                Box::pin(on_database::start(joined, config, listener, address, stop)).await?
-            }
-            None => Box::pin(cluster::start(config, listener, address, stop)).await?,
-        };
+        let started = Box::pin(cluster::start(joined, &config, listener, address, stop)).await?;
         (node.serving, node.fingerprint) = (Some(started.serving), started.fingerprint);
         node.admin_key = started.admin_key;
     } else if config.requires_cluster {
@@ -373,7 +370,7 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
         return Err(Error::invalid(message).with("folder", config.data.display()));
     } else {
         data.map_or(Ok(()), member::check_not_wiped)?;
-        let mut zones = open(&config, database, drivers::site_stores(&config)).await?;
+        let mut zones = open(&config, database, true).await?;
         let tls = tls::open(&config, data)?;
         node.fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
         let sandboxes = sandboxes::open(&config, data, address, tls.as_ref()).await?;
@@ -394,12 +391,7 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
 }
 
 /// Locks the data folder, if the stores need one, and opens the root zone.
-async fn open(
-    config: &Config,
-    database: Option<Database>,
-    sites: Option<Arc<dyn nexus_host::SiteStores>>,
-) -> Result<OpenNode> {
-    drivers::check(config)?;
+async fn open(config: &Config, database: Option<Database>, serves: bool) -> Result<OpenNode> {
     let (mut environment, mut lock) = (environment(config)?, None);
     if let Some(data) = &environment.storage.data {
         lock = Some(DataFolder::open(data)?);
@@ -407,8 +399,11 @@ async fn open(
         restoring::check_finished(data)?;
     }
     environment.compresses = config.compresses.unwrap_or(database.is_none());
-    environment.storage.shared = database.map(|database| database.zones);
-    environment.storage.sites = sites;
+    if let Some(database) = database {
+        environment.storage.backend = database.backend;
+    } else if serves {
+        drivers::add_sites(config, &mut environment.storage);
+    }
     OpenNode::open(environment, lock).await
 }
 
@@ -427,7 +422,7 @@ async fn mount_root(
         request_id: Some(format!("mount-{:032x}", SystemEntropy.id()).into()),
         ..Context::system()
     };
-    let data = drivers::needs_data_folder(config).then_some(config.data.as_path());
+    let data = needs_data_folder(config).then_some(config.data.as_path());
     frontends::mount(
         zones,
         context,

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use nexus_api::{BackupInfo, ROOT_ZONE, RestoreReport};
+use nexus_config::Config;
+use nexus_config::stores::{is_database, needs_data_folder};
 use nexus_fs::Imported;
 use nexus_host::{ArchiveFile, Restore, Storage};
 use nexus_kernel::{Error, Result};
@@ -10,10 +12,9 @@ use nexus_macros::compile_once;
 use nexus_platform::data_folder::{DataFolder, check_kind};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::config::Config;
+use crate::drivers;
 use crate::drivers::zones::storage;
 use crate::node::Node;
-use crate::{database, drivers};
 
 /// The options for importing a zone archive.
 #[derive(Clone, Debug)]
@@ -98,6 +99,7 @@ impl Node {
     ///
     /// Returns any error from reading the folder or bucket.
     pub async fn list_backups(config: &Config, which: &RestoreConfig) -> Result<Vec<BackupInfo>> {
+        let config = &drivers::with_built_in(config)?;
         nexus_host::list_backups(&storage(config), which.source.as_deref()).await
     }
 
@@ -109,6 +111,7 @@ impl Node {
     /// Returns `NotFound` if the backup does not exist, and any error from reading the folder or
     /// bucket.
     pub async fn check_backup(config: &Config, which: &RestoreConfig) -> Result<Restored> {
+        let config = &drivers::with_built_in(config)?;
         let (storage, source) = (storage(config), which.source.as_deref());
         let (backup, zones) = nexus_host::check_backup(&storage, source, which.backup).await?;
         Ok(Restored {
@@ -130,8 +133,7 @@ impl Node {
     /// Returns `NotFound` if the backup does not exist, `Conflict` if the data folder has already
     /// been used, and any error from the stores.
     pub async fn restore(config: &Config, which: &RestoreConfig) -> Result<Restored> {
-        check(config)?;
-        let (mut config, source) = (config.clone(), which.source.as_deref());
+        let (mut config, source) = (checked(config)?, which.source.as_deref());
         let restore = Restore::find(&storage(&config), &config.data, source, which.backup).await?;
         config.object_cache.adopts |= restore.is_in_place;
         let (_lock, storage) = lock(&config).await?;
@@ -150,17 +152,17 @@ async fn import_file(
     zone: &str,
     done: UnboundedSender<u64>,
 ) -> Result<Imported> {
-    check(config)?;
+    let config = &checked(config)?;
     let archive = ArchiveFile::open(&import.archive, zone).await?;
     let (_lock, storage) = lock(config).await?;
     archive.import(&storage, import.anew, done).await
 }
 
 /// Rejects a configuration into which data cannot be imported.
-fn check(config: &Config) -> Result<()> {
-    drivers::check(config)?;
-    match drivers::needs_data_folder(config) {
-        true => Ok(()),
+fn checked(config: &Config) -> Result<Config> {
+    let config = drivers::checked(config)?;
+    match needs_data_folder(&config) {
+        true => Ok(config),
         false => Err(Error::invalid(
             "the configured stores are in memory and would lose the data when this \
              command ends; configure durable stores",
@@ -171,7 +173,9 @@ fn check(config: &Config) -> Result<()> {
 /// Locks the data folder, and acquires the database if the zones are stored in one.
 async fn lock(config: &Config) -> Result<(DataFolder, Storage)> {
     let (folder, mut storage) = (DataFolder::open(&config.data)?, storage(config));
-    check_kind(&config.data, drivers::is_database(&config.stores.metastore))?;
-    storage.shared = database::take(config).await?.map(|database| database.zones);
+    check_kind(&config.data, is_database(&config.stores.metastore))?;
+    if let Some(database) = nexus_backends::access::take(config).await? {
+        storage.backend = database.backend;
+    }
     Ok((folder, storage))
 }

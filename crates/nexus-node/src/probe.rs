@@ -1,12 +1,15 @@
 //! Tests the stores of a configuration for `nexus-node config check`. The test creates no zone, and
 //! is safe while a node is using the stores.
 
+use nexus_backends::{StoreOpener, bucket, database};
+use nexus_config::stores::{is_database, needs_data_folder, record_store};
+use nexus_config::{Config, StoreUri};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
-use nexus_platform::probe::{self, Probed};
+use nexus_platform::probe::lock_folder;
+use nexus_store_api::probe::{self, Probed};
 
-use crate::config::{Config, StoreUri};
-use crate::drivers::{self, StoreOpener};
+use crate::drivers;
 use crate::node::Node;
 
 /// The result of testing one store.
@@ -30,11 +33,11 @@ impl Node {
     /// Returns an error if a driver is not in this build, the TLS files are invalid or the data
     /// folder is unusable.
     pub async fn probe(config: &Config) -> Result<Vec<Probe>> {
-        drivers::check(config)?;
+        let config = &drivers::checked(config)?;
         drivers::shared_records(config)?;
         crate::tls::check(config)?;
         drivers::traces::tracer(config)?;
-        let folder = probe::lock_folder(&config.data, drivers::needs_data_folder(config))?;
+        let folder = lock_folder(&config.data, needs_data_folder(config))?;
         let trial = Prober {
             from: StoreOpener::root(config),
             left_alone: folder.as_ref().err().copied(),
@@ -47,7 +50,7 @@ impl Node {
                 outcome,
             });
         };
-        let (objects, records) = (&config.stores.objects, drivers::record_store(config));
+        let (objects, records) = (&config.stores.objects, record_store(config));
         add(
             "metastore",
             &config.stores.metastore,
@@ -70,8 +73,8 @@ struct Prober<'a> {
 
 impl Prober<'_> {
     async fn metastore(&self) -> Result<Probed> {
-        if drivers::is_database(&self.from.config.stores.metastore) {
-            return drivers::probe_database(self.from.config)
+        if is_database(&self.from.config.stores.metastore) {
+            return database::probe(self.from.config)
                 .await
                 .map(Probed::Answered);
         }
@@ -82,17 +85,17 @@ impl Prober<'_> {
     }
 
     async fn objects(&self, uri: &StoreUri) -> Result<Probed> {
-        if drivers::is_database(uri) {
+        if is_database(uri) {
             return Ok(Probed::LeftAlone("in the database of the metastore"));
         }
         // A check must neither create a data key nor change its master key.
         let mut config = Box::new(self.from.config.clone());
         config.read_only = true;
-        let bucket = drivers::bucket::connect(&config, uri, true).await?;
+        let bucket = bucket::connect(&config, uri, true).await?;
         match (bucket, self.left_alone) {
             (Some(bucket), _) => probe::objects((bucket, None)).await,
             (None, Some(why)) => Ok(Probed::LeftAlone(why)),
-            (None, None) => probe::objects(self.from.objects(uri, "").await?).await,
+            (None, None) => probe::objects(self.from.objects(uri)?).await,
         }
     }
 

@@ -6,13 +6,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::FromArgMatches;
+use nexus_backends::runtime::runtime;
 use nexus_kernel::{Error, Result};
 use nexus_platform::logging;
 use nexus_platform::process::{Signals, raise_file_limit};
 use rustix::fs::Mode;
 use rustix::process::umask;
 
-use crate::runtime::runtime;
 use crate::{Config, ImportConfig, MountConfig, Node, Probed, RawConfig, Registry, become_parser};
 use cli::{Cli, Command, ConfigCommand, ImportZone};
 pub use cli::{command_line, setting_flags};

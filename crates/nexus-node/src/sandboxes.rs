@@ -5,11 +5,10 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use nexus_config::{Config, KeySource, TlsConfig};
 use nexus_kernel::{Error, Result};
 use nexus_platform::process::find_program;
 use nexus_server::{Runner, Sandboxes, Tls};
-
-use crate::config::{Config, KeySource, TlsConfig};
 
 const PROGRAM: &str = "nexus";
 /// The folders in which systemd and container runtimes provide secrets to a service.

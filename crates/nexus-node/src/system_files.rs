@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use nexus_config::Config;
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_fs::Stores;
 use nexus_platform::data_folder::DataFolder;
 use nexus_server::SystemFiles;
 
-use crate::config::Config;
 use crate::drivers::{FEATURES, clock};
 
 pub(crate) fn of(config: &Config, instance: u128) -> SystemFiles {

@@ -3,11 +3,10 @@
 use std::fs;
 use std::path::Path;
 
+use nexus_config::{Config, TlsConfig};
 use nexus_kernel::{Error, Result};
 use nexus_platform::certificate;
 use nexus_server::Tls;
-
-use crate::config::{Config, TlsConfig};
 
 /// Validates the configured certificate and key files, if there are any.
 pub(crate) fn check(config: &Config) -> Result<()> {
@@ -24,11 +23,11 @@ pub(crate) fn open(config: &Config, data: Option<&Path>) -> Result<Option<Tls>> 
     let tls = match (&config.tls, data) {
         (None, _) => return Ok(None),
         (Some(TlsConfig::Files { certificate, key }), _) => read(certificate, key),
-        (Some(TlsConfig::SelfMade), Some(data)) => {
+        (Some(_self_made), Some(data)) => {
             let (certificate, key) = certificate::kept(data, listen, public_url)?;
             read(&certificate, &key)
         }
-        (Some(TlsConfig::SelfMade), None) => {
+        (Some(_self_made), None) => {
             let (certificate, key) = certificate::generate(listen, public_url)?;
             Tls::from_pem(certificate.as_bytes(), key.as_bytes())
         }

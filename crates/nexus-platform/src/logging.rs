@@ -84,6 +84,7 @@ fn with_moved_code(levels: &Targets) -> Targets {
         ("nexus_node", "nexus_platform"),
         ("nexus_node", "nexus_driver_otlp"),
         ("nexus_fuse", "nexus_fuse_engine"),
+        ("nexus_mcp", "nexus_mcp_engine"),
         ("nexus_fs::", "nexus_fs::cleanup::"),
         ("nexus_fs::", "nexus_fs::coordination::"),
         ("nexus_fs::", "nexus_fs::files::"),

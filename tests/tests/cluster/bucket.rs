@@ -130,7 +130,7 @@ fn a_member_rereads_contents_from_its_disk() {
     assert!(read(&cluster, 0, "/a") == content);
     let metrics = cluster.http(0).get("/metrics").ok().text();
     let (_, hits) = metrics
-        .split_once("\nnexus_shared_bucket_cache_hits_total ")
+        .split_once("\nnexus_disk_cache_hits_total ")
         .unwrap();
     assert!(!hits.starts_with('0'), "{metrics}");
 }

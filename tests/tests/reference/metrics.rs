@@ -28,7 +28,7 @@ These metrics are present with any choice of stores.";
 
 /// The beginning of the paths of source files that have `metrics!` lists, with the heading and the
 /// introduction of their section.
-const SECTIONS: [(&str, &str, &str); 15] = [
+const SECTIONS: [(&str, &str, &str); 16] = [
     (
         "crates/nexus-host/src/metrics/machine.rs",
         "CPU, memory and the disk",
@@ -40,12 +40,12 @@ const SECTIONS: [(&str, &str, &str); 15] = [
         "These metrics cover all zones of the node.",
     ),
     (
-        "crates/nexus-node/src/drivers/raft.rs",
+        "crates/nexus-backends/src/raft.rs",
         "Clusters",
         "Every member of a Raft cluster has these metrics, also while there is no quorum.",
     ),
     (
-        "crates/nexus-node/src/drivers/database/member.rs",
+        "crates/nexus-backends/src/database/member.rs",
         "Nodes on a database",
         "These metrics are present if `cluster.address` is set.",
     ),
@@ -76,7 +76,7 @@ const SECTIONS: [(&str, &str, &str); 15] = [
         "These metrics are present if `object_store` is `local:`, and on every member of a Raft cluster.",
     ),
     (
-        "crates/nexus-node/src/drivers/bucket.rs",
+        "crates/nexus-backends/src/bucket.rs",
         "Buckets",
         "These metrics are present if `object_store` is a bucket, on a single node.",
     ),
@@ -85,6 +85,11 @@ const SECTIONS: [(&str, &str, &str); 15] = [
         "Shared buckets",
         "Nodes in a cluster or on a database have these metrics if `object_store` is a bucket. \
          The counters cover all zones.",
+    ),
+    (
+        "crates/nexus-driver-tiered/src/disk_cache.rs",
+        "The disk cache of a shared bucket",
+        "The same nodes have these metrics.",
     ),
     (
         "crates/nexus-driver-tiered/src/managed.rs",

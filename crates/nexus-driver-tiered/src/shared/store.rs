@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, Kind, ObjectKey, ObjectMeta, ObjectPage, ObjectStore,
     Op, Outcome, PutMode, PutOptions, PutOutcome, Result,
@@ -18,7 +17,6 @@ use super::epoch::Epoch;
 use super::index::{self, Indexed, blob_row, object_row, use_reserve};
 use super::objects::blobs_at;
 use super::{Zone, count};
-use crate::config::KEPT_BLOB_BYTES_MAX;
 use crate::error::{missing, moved_wrong};
 use crate::moving::merge_pages;
 
@@ -149,9 +147,6 @@ impl Zone {
 impl Zone {
     /// Deletes an object whose removal from the index is committed.
     async fn discard(&self, dead: &Indexed) {
-        if let Some((cache, name)) = self.cached(&dead.object) {
-            cache.forget(&name);
-        }
         if let Err(error) = self.objects.delete(&dead.object).await {
             tracing::warn!(%error, "an unused object stays in the bucket until the next sweep");
         }
@@ -200,42 +195,6 @@ impl Zone {
         let Some(indexed) = indexed else {
             return none_if(Kind::NotFound, self.old.get(key, range).await);
         };
-        let fits = indexed.size <= KEPT_BLOB_BYTES_MAX;
-        let Some((cache, name)) = self.cached(&indexed.object).filter(|_| fits) else {
-            return self.download(key, indexed, range).await;
-        };
-        let meta = indexed.meta(key.clone());
-        let range = meta.select(range)?;
-        let bytes = if let Some(bytes) = cache.read(&name).await {
-            count(&self.bucket.counts.cache_hits, 1);
-            bytes
-        } else {
-            let Some(blob) = self.download(key, indexed, None).await? else {
-                return Ok(None);
-            };
-            let bytes = read_body(blob.body, BLOB_BYTES_MAX).await?;
-            let bytes = bytes
-                .filter(|bytes| bytes.len() as u64 == meta.size)
-                .ok_or_else(|| {
-                    Error::corrupt(
-                        "an object in the bucket has the wrong size; restore it from a backup",
-                    )
-                    .with("key", key)
-                })?;
-            cache.keep(name, bytes.clone()).await;
-            bytes
-        };
-        let part = bytes.slice(range.start as usize..range.end as usize);
-        let body = stream::iter([Ok(part)]).boxed();
-        Ok(Some(Blob { meta, range, body }))
-    }
-
-    async fn download(
-        &self,
-        key: &ObjectKey,
-        indexed: &Indexed,
-        range: Option<Range<u64>>,
-    ) -> Result<Option<Blob>> {
         let meta = indexed.meta(key.clone());
         meta.select(range.clone())?;
         count(&self.bucket.counts.reads, 1);
@@ -287,16 +246,9 @@ impl ObjectStore for SharedStore {
     }
 
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        let Some(indexed) = self.0.find(key).await? else {
-            return self.0.old.get_uncached(key).await;
-        };
-        let cached = self.0.cached(&indexed.object);
-        if !cached.is_some_and(|(cache, name)| cache.has(&name)) {
-            return Ok(None);
-        }
-        match self.0.download(key, &indexed, None).await? {
-            None if self.0.find(key).await? == Some(indexed) => Err(missing(key)),
-            blob => Ok(blob),
+        match self.0.find(key).await? {
+            Some(_) => Ok(None),
+            None => self.0.old.get_uncached(key).await,
         }
     }
 
@@ -342,10 +294,6 @@ impl ObjectStore for SharedStore {
     }
 
     async fn scrub(&self) -> Result<Vec<String>> {
-        // A read that overlapped a deletion may have cached the blob again.
-        if let Some(emptying) = self.0.empty_cache() {
-            _ = emptying.await;
-        }
         self.0.sweep(None).await?;
         let mut remains = self.0.old.scrub().await?;
         remains.extend(self.0.objects.store().await?.scrub().await?);

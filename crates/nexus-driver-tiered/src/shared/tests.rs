@@ -14,8 +14,6 @@ use tokio::sync::Notify;
 use super::*;
 use crate::{TieredConfig, TieredStore};
 
-mod cache;
-
 mod contract {
     use super::*;
 
@@ -34,7 +32,6 @@ struct Parts {
     far: Store,
     location: &'static str,
     adopt: bool,
-    cache: Option<Arc<tempfile::TempDir>>,
 }
 
 fn memory() -> Store {
@@ -49,7 +46,6 @@ impl Parts {
             far: memory(),
             location: "s3://bucket/p",
             adopt: false,
-            cache: None,
         }
     }
 
@@ -62,7 +58,7 @@ impl Parts {
 
     fn bucket(&self) -> Arc<SharedBucket> {
         let far = self.far.clone();
-        let config = SharedConfig {
+        SharedBucket::new(SharedConfig {
             location: self.location.into(),
             connect: Box::new(move || std::future::ready(Ok(far.clone())).boxed()),
             adopt: self.adopt,
@@ -71,8 +67,7 @@ impl Parts {
             is_intact: |_, bytes| bytes != b"damaged",
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),
-        };
-        SharedBucket::with_cache(config, self.cache.clone().map(cache::config))
+        })
     }
 
     async fn open(&self) -> Result<(Store, Arc<dyn Managed>)> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nexus_backup::{Repository, check_is_local, is_url};
 use nexus_kernel::{Error, ObjectStore, Result};
 use nexus_platform::process::variable;
-use nexus_platform::store_uri::StoreUri;
+use nexus_store_api::store_uri::StoreUri;
 use nexus_text::{expand_path, is_unexpanded};
 
 use crate::environment::Environment;
@@ -29,7 +29,7 @@ impl Destination {
         let uri = match name {
             Some(folder) if !is_url(folder) => return Self::in_folder(folder),
             Some(url) => url.parse().map_err(Error::invalid)?,
-            None => storage.bucket.clone().ok_or_else(|| {
+            None => storage.own_bucket().cloned().ok_or_else(|| {
                 Error::invalid(
                     "specify the folder or bucket that holds the backups, or set \
                  `object_store` to the lost node's bucket",
@@ -97,7 +97,7 @@ impl Destination {
 
     /// Keeps a node that encrypts its contents from backing them up unencrypted by mistake.
     pub(super) fn check_states_encryption(&self, storage: &Storage) -> Result<()> {
-        let own = storage.configured_bucket.as_ref();
+        let own = storage.bucket.as_ref();
         if let Some((uri, _)) = &self.bucket
             && own.is_some_and(StoreUri::is_encrypted)
             && uri.split_encryption()?.0 == *uri

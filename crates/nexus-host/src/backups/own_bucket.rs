@@ -14,8 +14,8 @@ use nexus_backup::Manifest;
 use nexus_fs::RetainedContents;
 use nexus_kernel::{Kind, Result, Timestamp};
 use nexus_platform::folders::ZONES;
-use nexus_platform::store_uri::StoreUri;
 use nexus_services::zones::ListedZone;
+use nexus_store_api::store_uri::StoreUri;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use nexus_api::CreateBackup;
+use nexus_app::{Backups, ServedZones};
 use nexus_kernel::Result;
-use nexus_server::{Backups, ServedZones};
 
 use super::{NodeBackups, OwnBucket};
 

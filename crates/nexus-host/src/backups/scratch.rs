@@ -9,13 +9,14 @@ use nexus_backup::{Contents, Manifest, ZoneBackup};
 use nexus_fs::Stores;
 use nexus_kernel::{ByteStream, Error, Kind, ObjectStore, Result};
 use nexus_platform::folders::{make_folder, remove_folder};
-use nexus_platform::store_uri::{StoreUri, prefix_of};
 use nexus_service_api::Context;
+use nexus_store_api::store_uri::{StoreUri, prefix_of};
 use tempfile::TempDir;
 
 use super::Destination;
+use crate::backend::OpenStores;
 use crate::import::import_stream;
-use crate::storage::{Drivers, OpenStores, Storage, open_bare};
+use crate::storage::{Drivers, Storage, open_bare};
 
 const PROBLEMS_MAX: usize = 100;
 

@@ -1,11 +1,11 @@
 //! Presents this node's zones as the source of a backup.
 
 use async_trait::async_trait;
+use nexus_app::ServedZones;
 use nexus_archive::{BlobName, Progress};
 use nexus_backup::{Source, SourceZone};
 use nexus_kernel::{ByteStream, Error, Result, Timestamp};
-use nexus_platform::store_uri::is_same_place;
-use nexus_server::ServedZones;
+use nexus_store_api::store_uri::is_same_place;
 
 use super::{NodeBackups, OwnBucket};
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::{BackupInfo, BackupStatus};
+use nexus_app::{Gauges, Sample, SampleValue};
 use nexus_kernel::{Error, Result, Timestamp};
-use nexus_server::{Gauges, Sample, SampleValue};
 use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Settings};
 use parking_lot::Mutex;
 

@@ -8,18 +8,19 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::Result;
 use nexus_server::Reader;
 use nexus_server::gateway::{Gateway, Readers};
 use nexus_services::rates::Rates;
+use nexus_services::zones::ListedZone;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::{Cluster, Member};
+use crate::backend::{Backend, OpenStores, for_the_leader};
 use crate::environment::Environment;
 use crate::open_node::OpenNode;
-use crate::shared_zones::{SharedZone, SharedZones};
 
 /// The minimum interval between two openings of a zone, so that constantly changing users do not
 /// keep a follower busy. The root zone also waits `REST_OPENINGS` times as long as it took to open.
@@ -85,15 +86,16 @@ impl Follower {
         rates: Arc<Rates>,
         took: &mut Duration,
     ) -> Result<()> {
-        let ((root, ended), begun) = (self.cluster.follow("").await?, Instant::now());
+        let backend = environment.storage.backend;
+        let ((root, ended), begun) = (backend.follow("").await?, Instant::now());
         (environment.storage.data, environment.storage.sites) = (None, None);
         // This member may have no replica of a mounted zone, so mounts lead to the zone's leader.
         environment.services.member = Some(Arc::clone(&gateway.member));
-        environment.storage.shared = Some(Arc::new(Replicas {
-            cluster: Arc::clone(&self.cluster),
-            root,
+        environment.storage.backend = Arc::new(Replicas {
+            backend,
+            root: Mutex::new(Some(root)),
             resting: Mutex::default(),
-        }));
+        });
         let mut node = OpenNode::open_with(environment, None, Some(rates)).await?;
         let (app, services) = node.start_services().await?;
         *took = begun.elapsed();
@@ -107,8 +109,8 @@ impl Follower {
 
 /// This member's replicas.
 struct Replicas {
-    cluster: Arc<dyn Cluster>,
-    root: SharedZone,
+    backend: Arc<dyn Backend>,
+    root: Mutex<Option<OpenStores>>,
     /// When each recently opened zone was opened, by id. These zones must not be reopened yet.
     resting: Mutex<HashMap<String, Instant>>,
 }
@@ -122,29 +124,15 @@ impl Replicas {
 }
 
 #[async_trait]
-impl SharedZones for Replicas {
-    async fn create(&self, _: &str) -> Result<()> {
-        Err(for_the_leader())
-    }
-
-    async fn open(&self, id: &str, _: &str) -> Result<SharedZone> {
-        match id {
-            "" => Ok(self.root.clone()),
-            _ if !self.may_open(id) => Err(for_the_leader()),
-            _ => match self.cluster.follow(id).await {
-                Ok((zone, _)) => Ok(zone),
+impl Backend for Replicas {
+    async fn open(&self, zone: Option<&ListedZone>) -> Result<OpenStores> {
+        match zone {
+            None => self.root.lock().take().ok_or_else(for_the_leader),
+            Some(zone) if !self.may_open(&zone.id) => Err(for_the_leader()),
+            Some(zone) => match self.backend.follow(&zone.id).await {
+                Ok((stores, _)) => Ok(stores),
                 Err(why) => Err(for_the_leader().because(why)),
             },
         }
     }
-
-    async fn erase(&self, _: &str) -> Result<()> {
-        Err(for_the_leader())
-    }
-}
-
-/// Returns the error that makes a follower forward a request to the leader. Clients never see it,
-/// and it should not be logged as a failure.
-pub fn for_the_leader() -> Error {
-    Error::unsupported("this request must be handled by the leader")
 }

@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
+use nexus_app::{Gauges, Sample};
 use nexus_kernel::{Result, Revision};
-use nexus_platform::managed::Monitor;
-use nexus_server::{Gauges, MemberHealth, Sample};
+use nexus_server::MemberHealth;
+use nexus_store_api::opened::Monitor;
 use nexus_store_api::{Managed, Metric, metrics};
 
 use super::{Cluster, Member, MemberZones};
@@ -27,6 +28,7 @@ impl MemberGauges {
             machine: DriverGauges(
                 Monitor::of(drivers),
                 member.environment.storage.data.clone(),
+                member.environment.tenant(),
             ),
             environment: member.environment.clone(),
             zones: OnceLock::new(),
@@ -54,11 +56,10 @@ impl Gauges for MemberGauges {
     fn sample(&self) -> Vec<Sample> {
         let housekeeper = self.environment.services.housekeeper.as_ref();
         let others = [
-            self.cluster.metrics(),
             self.zones.get().map(|it| placement(it)).unwrap_or_default(),
             AutomationCounts(Arc::clone(&self.environment.automation.counts)).metrics(),
             housekeeper.map(|it| it.metrics()).unwrap_or_default(),
-            self.environment.storage.drivers.shared_metrics(),
+            self.environment.storage.backend.metrics(),
         ];
         let others = others.into_iter().flatten().map(sample);
         let lag = self

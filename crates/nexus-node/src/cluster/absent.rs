@@ -1,26 +1,17 @@
-//! Replaces the cluster commands in a build without the feature `driver-raft`. Every function
-//! returns an error.
+//! Replaces the cluster commands in a build without the feature `driver-raft`.
 
+use nexus_backends::access::Joined;
+use nexus_config::Config;
 use nexus_kernel::{Error, Result};
-use tokio::net::TcpListener;
+use nexus_server::Services;
 use tokio_util::sync::CancellationToken;
 
-use super::ClusterCommand;
-use crate::config::Config;
+const ABSENT: &str = "this build has no cluster support; rebuild it with --features driver-raft";
 
-fn absent() -> Error {
-    Error::unsupported("this build has no cluster support; rebuild it with --features driver-raft")
+pub(crate) async fn run(_: &Config, _: super::ClusterCommand) -> Result<String> {
+    Err(Error::unsupported(ABSENT))
 }
 
-pub(crate) async fn run(_: &Config, _: ClusterCommand) -> Result<String> {
-    Err(absent())
-}
-
-pub(crate) async fn start(
-    _: Config,
-    _: TcpListener,
-    _: std::net::SocketAddr,
-    _: CancellationToken,
-) -> Result<super::Started> {
-    Err(absent())
+pub(super) async fn join(_: &Config, _: &Services, _: CancellationToken) -> Result<Joined> {
+    Err(Error::unsupported(ABSENT))
 }

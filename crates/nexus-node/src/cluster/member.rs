@@ -1,17 +1,19 @@
-//! The part of starting a cluster member that is the same with Raft and with a database.
+//! Starts a member of a cluster, on Raft or on a database.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use futures::future::BoxFuture;
-use nexus_host::{Cluster, Environment, Member};
+use nexus_backends::access::Joined;
+use nexus_config::Config;
+use nexus_host::{Environment, Member, OpenNode};
 use nexus_kernel::Result;
 use nexus_placement::{BUCKET_SETTING, Policy, Profile, Replicas};
+use nexus_platform::data_folder::{DataFolder, check_kind, restoring};
+use nexus_service_api::CreatedKey;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::Started;
-use crate::config::Config;
+use super::{Started, commands};
+use crate::environment::environment;
 use crate::{drivers, sandboxes, tls};
 
 /// The settings that change how a zone behaves, and that would therefore change when it moves. A
@@ -36,46 +38,43 @@ const COMMON_SETTINGS: &[&str] = &[
     "sandboxes.for",
 ];
 
-/// Adds the services that belong to the node, and that every zone on it uses. The caller must have
-/// locked the data folder.
-pub(super) async fn add_node_services(
-    environment: &mut Environment,
+/// Serves until `stop` is cancelled. Without a database, the data folder is that of a Raft member.
+pub(crate) async fn start(
+    database: Option<Joined>,
     config: &Config,
-    address: SocketAddr,
-) -> Result<()> {
-    let (data, services) = (Some(config.data.as_path()), &mut environment.services);
-    services.tls = tls::open(config, data)?;
-    services.sandboxes = sandboxes::open(config, data, address, services.tls.as_ref()).await?;
-    Ok(())
-}
-
-/// Serves until `stop` is cancelled, and then runs `close`.
-pub(super) fn spawn(
-    config: &Config,
-    mut environment: Environment,
-    cluster: Arc<dyn Cluster>,
     listener: TcpListener,
+    address: SocketAddr,
     stop: CancellationToken,
-    close: BoxFuture<'static, Result<()>>,
-) -> Started {
-    let fingerprint = environment
-        .services
-        .tls
-        .as_ref()
-        .map(|tls| tls.fingerprint().to_owned());
-    let replicas = match drivers::is_database(&config.stores.metastore) {
-        true => Replicas::InDatabase,
-        false => config
-            .member
-            .replicas
-            .map_or(Replicas::Auto, Replicas::Exactly),
+) -> Result<Started> {
+    let (mut environment, data) = (environment(config)?, config.data.as_path());
+    let (folder, replicas) = if database.is_some() {
+        let folder = DataFolder::open(data)?;
+        check_kind(data, true)?;
+        restoring::check_finished(data)?;
+        (folder, Some(Replicas::InDatabase))
+    } else {
+        let replicas = config.member.replicas.map(Replicas::Exactly);
+        (DataFolder::open_of_member(data)?, replicas)
     };
-    environment.storage.sites = drivers::site_stores(config);
+    let (services, tls) = (&mut environment.services, tls::open(config, Some(data))?);
+    let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
+    services.sandboxes = sandboxes::open(config, Some(data), address, tls.as_ref()).await?;
+    services.tls = tls;
+    let joined = match database {
+        Some(joined) => joined,
+        None => commands::join(config, services, stop.clone()).await?,
+    };
+    environment.storage.backend = joined.backend;
+    let admin_key = match joined.is_first {
+        true => first_key(environment.clone()).await?,
+        false => None,
+    };
+    drivers::add_sites(config, &mut environment.storage);
     let member = Member {
-        cluster,
+        cluster: joined.cluster,
         profile: profile(config, &environment),
         policy: Policy {
-            replicas,
+            replicas: replicas.unwrap_or(Replicas::Auto),
             replace_after: config.member.replace_after,
         },
         follower_reads: config.member.follower_reads,
@@ -84,15 +83,27 @@ pub(super) fn spawn(
         stop,
     };
     let serving = tokio::spawn(async move {
-        if let Err(error) = member.serve(listener).await.and(close.await) {
+        if let Err(error) = member.serve(listener).await.and(joined.leave.await) {
             tracing::error!(?error, "this member stopped serving because of an error");
         }
+        drop(folder);
     });
-    Started {
+    Ok(Started {
         serving,
         fingerprint,
-        admin_key: None,
+        admin_key,
+    })
+}
+
+/// Creates the first admin key, if the root zone has none.
+async fn first_key(environment: Environment) -> Result<Option<CreatedKey>> {
+    let node = OpenNode::open(environment, None).await?;
+    let key = node.keys().bootstrap().await;
+    if let Err(error) = node.close().await {
+        // The key is already durable, and its secret is shown only once.
+        tracing::warn!(?error, "cannot close the root zone cleanly");
     }
+    key
 }
 
 fn profile(config: &Config, environment: &Environment) -> Profile {

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use nexus_config::{Config, KeySource};
 use nexus_driver_http::GuardedClient;
 use nexus_kernel::Result;
 use nexus_services::accounts::{OAuthApp, OAuthApps};
-
-use crate::config::{Config, KeySource};
 
 /// Callers never choose this client's URLs, so the setting `outbound.hosts` does not apply to it.
 pub(crate) fn oauth_apps(config: &Config) -> Result<OAuthApps> {

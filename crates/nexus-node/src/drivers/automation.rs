@@ -5,13 +5,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_automation::Dependencies;
+use nexus_config::Config;
 use nexus_driver_http::GuardedClient;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Brokers, Entropy, Topic};
-
-use crate::config::Config;
-
-pub(crate) use nexus_driver_http::AllowedHosts;
 
 pub(crate) fn means(config: &Config, entropy: &Arc<dyn Entropy>) -> Result<Dependencies> {
     let http = Arc::new(GuardedClient::new(config.outbound_hosts.clone()));

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use nexus_config::StoreUri;
 use nexus_driver_azure::{AzureConfig, AzureContainer, AzureCredentials, AzureStore};
 use nexus_kernel::{Error, Result};
-use nexus_platform::address::{Address, credential_value};
 use nexus_store_api::ExternalStore;
-
-use crate::config::StoreUri;
+use nexus_store_api::address::{Address, credential_value};
 
 pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<AzureStore> {
     let store = match writable {

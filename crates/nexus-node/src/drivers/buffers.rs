@@ -1,9 +1,8 @@
 //! Installs the allocator for the buffers of large reads and writes.
 
 use nexus_buffers::{NumaPools, Pool};
+use nexus_config::{BufferConfig, BufferDriver};
 use nexus_kernel::{Error, Result};
-
-use crate::config::{BufferConfig, BufferDriver};
 
 /// Installs the configured allocator. All nodes in one process share the first pool.
 pub(crate) fn install(config: BufferConfig) -> Result<()> {

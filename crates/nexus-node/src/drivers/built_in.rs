@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use nexus_config::stores::POSTGRES;
 use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
 use nexus_host::Opener;
 use nexus_kernel::Result;
-use nexus_platform::catalog::Support;
+use nexus_store_api::catalog::Support;
 
-use super::{POSTGRES, clock};
-use crate::registry::Registry;
+use super::clock;
+use crate::Registry;
 
 /// The memory limit of the in-memory cache store.
 const CACHE_BYTES_MAX: usize = 16 << 20;
@@ -81,13 +82,11 @@ const ATTACHED: &[Opener] = &[
     super::opendal::opener("sftp"),
 ];
 
-impl Default for Registry {
-    fn default() -> Self {
-        let mut registry = Self::empty();
-        register(&mut registry).expect("the built-in drivers have different schemes");
-        reserve(&mut registry);
-        registry
-    }
+pub(super) fn registry() -> Result<Registry> {
+    let mut registry = Registry::default();
+    register(&mut registry)?;
+    reserve(&mut registry);
+    Ok(registry)
 }
 
 fn register(drivers: &mut Registry) -> Result<()> {
@@ -103,11 +102,11 @@ fn register(drivers: &mut Registry) -> Result<()> {
     })?;
     #[cfg(feature = "driver-redb")]
     drivers.metastore("redb", |at| {
-        super::redb::open(&at.into()).map(|it| (it.clone() as _, Some(it as _)))
+        nexus_backends::redb::open(at).map(|it| (it.clone() as _, Some(it as _)))
     })?;
     #[cfg(feature = "driver-local")]
     drivers.object_store("local", |at| {
-        super::local::open(&at.into(), at.uri).map(|it| (it.clone() as _, Some(it as _)))
+        nexus_backends::local_objects::open(at).map(|it| (it.clone() as _, Some(it as _)))
     })?;
     #[cfg(feature = "driver-s3")]
     drivers.bucket("s3", |uri, writable| async move {
@@ -124,7 +123,7 @@ fn register(drivers: &mut Registry) -> Result<()> {
     #[cfg(feature = "driver-sqlite")]
     super::sql::register(drivers)?;
     #[cfg(feature = "driver-postgres")]
-    for scheme in super::POSTGRES {
+    for scheme in POSTGRES {
         use nexus_driver_sql::{PostgresConfig, SqlRecordStore};
 
         drivers.cache_store(scheme, |at| Box::pin(super::sql::cache(at.config)))?;

@@ -3,12 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use nexus_config::StoreUri;
 use nexus_driver_folder::{FolderConfig, FolderStore};
 use nexus_kernel::Result;
 use nexus_service_api::SystemEntropy;
 use nexus_store_api::ExternalStore;
-
-use crate::config::StoreUri;
 
 pub(super) async fn open_folder(uri: StoreUri) -> Result<Arc<dyn ExternalStore>> {
     let config = FolderConfig::new(uri.path_or(Path::new("/")));

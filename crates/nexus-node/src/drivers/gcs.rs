@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use nexus_config::StoreUri;
 use nexus_driver_gcs::{GcsBucket, GcsConfig, GcsCredentials, GcsStore, ServiceAccountKey};
 use nexus_kernel::Result;
-use nexus_platform::address::Address;
 use nexus_store_api::ExternalStore;
-
-use crate::config::StoreUri;
+use nexus_store_api::address::Address;
 
 pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<GcsStore> {
     let store = match writable {

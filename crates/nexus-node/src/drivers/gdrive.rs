@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use nexus_config::StoreUri;
 use nexus_driver_gdrive::{DriveConfig, DriveStore};
 use nexus_host::Access;
 use nexus_kernel::{Error, Result};
-use nexus_platform::address::Address;
 use nexus_store_api::ExternalStore;
-
-use crate::config::StoreUri;
+use nexus_store_api::address::Address;
 
 pub(super) async fn open(uri: StoreUri, access: Access) -> Result<Arc<dyn ExternalStore>> {
     let (config, tokens) = (config(&uri)?, access.account()?);

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use nexus_config::Config;
 use nexus_kernel::Result;
 use nexus_knowledge::Dependencies;
 use nexus_service_api::Entropy;
-
-use crate::config::Config;
 
 /// Builds the dependencies. This reads the models' API keys but does not contact the models.
 pub(crate) fn means(config: &Config, entropy: Arc<dyn Entropy>) -> Result<Dependencies> {

@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use nexus_config::{EmbedderConfig, EndpointConfig, KeySource, SearchConfig};
 use nexus_driver_models::{at_endpoint, in_folder, language_model, reranker_in_folder};
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::{Dependencies, LazyEmbedder, LazyReranker};
 use nexus_platform::process::variable;
-
-use crate::config::{EmbedderConfig, EndpointConfig, KeySource, SearchConfig};
 
 pub(super) fn add_to(means: &mut Dependencies, config: &SearchConfig) -> Result<()> {
     if let Some(given) = &config.language_model {

@@ -1,9 +1,8 @@
 //! Replaces the `models` module in a build without model support. Configuring a model is an error.
 
+use nexus_config::{EmbedderConfig, EndpointConfig, SearchConfig};
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::Dependencies;
-
-use crate::config::{EmbedderConfig, EndpointConfig, SearchConfig};
 
 pub(super) fn add_to(_: &mut Dependencies, config: &SearchConfig) -> Result<()> {
     let at_endpoint = |given: &EndpointConfig| {

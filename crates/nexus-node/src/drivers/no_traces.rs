@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use nexus_config::Config;
 use nexus_kernel::{Error, Result};
 use nexus_platform::logging::SpanLayer;
 use nexus_server::Tracer;
 
-use crate::config::Config;
 use crate::traces::Traces;
 
 pub(crate) fn tracer(config: &Config) -> Result<Option<Arc<dyn Tracer>>> {

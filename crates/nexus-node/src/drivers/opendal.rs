@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use nexus_config::StoreUri;
 use nexus_driver_opendal::{FileServer, FileServerConfig, Service, WebDavLogin};
 use nexus_host::{Access, Opener};
 use nexus_kernel::{Error, Result};
-use nexus_platform::address::{Address, credential_value};
 use nexus_service_api::SystemEntropy;
 use nexus_store_api::ExternalStore;
-
-use crate::config::StoreUri;
+use nexus_store_api::address::{Address, credential_value};
 
 pub(super) const fn opener(scheme: &'static str) -> Opener {
     Opener {

@@ -1,11 +1,10 @@
 //! Opens a cache store on a Redis server.
 
+use nexus_config::StoreUri;
 use nexus_driver_redis::{RedisCacheStore, RedisConfig};
 use nexus_kernel::Result;
-use nexus_platform::managed::Opened;
 use nexus_store_api::CacheStore;
-
-use crate::config::StoreUri;
+use nexus_store_api::opened::Opened;
 
 fn config(uri: &StoreUri) -> RedisConfig {
     RedisConfig::new(uri.unmasked())

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use nexus_config::StoreUri;
 use nexus_driver_s3::{Encryption, S3Bucket, S3Config, S3Store};
 use nexus_kernel::Result;
-use nexus_platform::address::{Address, credential_value};
 use nexus_service_api::SystemEntropy;
 use nexus_store_api::ExternalStore;
-
-use crate::config::StoreUri;
+use nexus_store_api::address::{Address, credential_value};
 
 /// Opens a bucket as an attached store, whose files keep their native layout.
 pub(super) async fn open_bucket(

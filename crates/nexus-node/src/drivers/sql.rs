@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_config::stores::{is_database, record_store};
+use nexus_config::{Config, StoreUri};
 use nexus_driver_sql::{SqlCacheStore, SqlRecordStore, SqliteConfig, SqliteMetastore};
 use nexus_kernel::{Error, Result};
-use nexus_platform::managed::Opened;
 use nexus_store_api::CacheStore;
+use nexus_store_api::opened::Opened;
 
-use super::{StoreOpener, is_database, record_store};
-use crate::config::{Config, StoreUri};
-use crate::registry::Registry;
+use crate::Registry;
 
 const CACHE_DEADLINE: Duration = Duration::from_millis(200);
 
@@ -45,12 +45,6 @@ pub(super) fn check(config: &Config) -> Result<()> {
     }
 }
 
-fn metastore(from: &StoreOpener<'_>) -> Result<Arc<SqliteMetastore>> {
-    let mut config = SqliteConfig::new(from.sqlite_metastore());
-    config.reserve_bytes = from.config.disk_reserve_bytes;
-    SqliteMetastore::open(&config, from.config.memory.metastore_bytes)
-}
-
 /// Returns the URI of the cache store, where `postgresql:` means the database of the metastore.
 fn cache_uri(config: &Config) -> &StoreUri {
     let (cache, rows) = (&config.cache_store, &config.stores.metastore);
@@ -73,7 +67,10 @@ pub(super) async fn cache(config: &Config) -> Result<Opened<dyn CacheStore>> {
 
 pub(super) fn register(drivers: &mut Registry) -> Result<()> {
     drivers.metastore("sqlite", |at| {
-        metastore(&at.into()).map(|it| (it.clone() as _, Some(it as _)))
+        let mut config = SqliteConfig::new(at.path_or("metastore.sqlite"));
+        config.reserve_bytes = at.config.disk_reserve_bytes;
+        let store = SqliteMetastore::open(&config, at.config.memory.metastore_bytes)?;
+        Ok((store.clone(), Some(store)))
     })?;
     drivers.cache_store("sqlite", |at| Box::pin(cache(at.config)))?;
     drivers.record_store("sqlite", |at| {

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use nexus_config::Config;
 use nexus_driver_otlp::OtlpConfig;
 use nexus_kernel::Result;
 use nexus_platform::logging::SpanLayer;
 use nexus_server::Tracer;
 use tracing::Span;
 
-use crate::config::Config;
 use crate::traces::Traces;
 
 pub(crate) fn tracer(config: &Config) -> Result<Option<Arc<dyn Tracer>>> {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nexus_client::Client;
+use nexus_config::MountConfig;
 use nexus_fuse::{EnterZone, LocalVolume, Locks, Options};
 use nexus_host::OpenNode;
 use nexus_kernel::{Durability, Result};
@@ -12,8 +13,6 @@ use nexus_remote::RemoteVolume;
 use nexus_server::{App, InProcess, Services};
 use nexus_service_api::{Context, SystemClock};
 use tokio::io::duplex;
-
-use crate::config::MountConfig;
 
 /// How long a call to a mounted zone that does not answer is retried.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -4,12 +4,11 @@
 use std::convert::Infallible;
 use std::path::Path;
 
+use nexus_config::MountConfig;
 use nexus_host::OpenNode;
 use nexus_kernel::{Error, Result};
 use nexus_server::{App, Services};
 use nexus_service_api::Context;
-
-use crate::config::MountConfig;
 
 pub(crate) struct Mount(Infallible);
 

@@ -7,6 +7,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use nexus_api::ROOT_ZONE;
+use nexus_config::stores::{bare, bucket_of, has_usual_objects, record_store};
 use nexus_host::{Repair, backups_for_repair};
 use nexus_kernel::{Error, Result};
 use nexus_platform::data_folder::repairing::RepairFolders;
@@ -15,19 +16,20 @@ use serde_json::json;
 
 use super::{cli, print};
 use crate::Config;
-use crate::drivers::{self, bucket_of, salvage, zones};
+use crate::drivers::{self, zones};
 
 /// The number of findings of one kind in one zone that are printed as text.
 const SHOWN_MAX: u64 = 50;
 
 pub(crate) async fn run(config: &Config, command: cli::Repair) -> Result<()> {
+    let (config, salvage) = (&drivers::checked(config)?, drivers::salvage()?);
     let storage = &zones::storage(&of_new_folder(config, &command.into)?);
     let backups = backups_for_repair(storage, command.from.as_deref(), command.backup).await?;
     let folders = RepairFolders::open(&config.data, &command.into)?;
     let report = RefCell::new(Report::create(&command.into, command.json)?);
     let repair = Repair {
         damaged: &config.data,
-        salvager: &|zone, folder, new| salvage::open(config, zone, folder, new),
+        salvager: &|zone, folder, new| salvage(config, zone, folder, new),
         storage,
         former_bucket: config
             .objects_from
@@ -58,24 +60,19 @@ pub(crate) async fn run(config: &Config, command: cli::Repair) -> Result<()> {
 
 /// Returns the settings with which all local stores are in the new folder.
 fn of_new_folder(config: &Config, folder: &Path) -> Result<Config> {
-    drivers::check(config)?;
     let stores = &config.stores;
-    if stores.metastore.scheme() != "redb"
-        || !drivers::has_usual_objects(config)
-        || config.read_only
-    {
+    if stores.metastore.scheme() != "redb" || !has_usual_objects(config) || config.read_only {
         return Err(Error::unsupported(
             "a repair needs a single node with its metastore in a redb file, durable contents and \
              no `read_only`; for other stores, use `nexus-node restore`",
         ));
     }
-    let uri = |text: &str| text.parse().map_err(Error::invalid);
     let mut new = config.clone();
-    (new.data, new.stores.metastore) = (folder.into(), uri("redb:")?);
+    (new.data, new.stores.metastore) = (folder.into(), bare("redb"));
     if bucket_of(config).is_none() {
-        new.stores.objects = uri("local:")?;
+        new.stores.objects = bare("local");
     }
-    (new.record_store, new.objects_from) = (Some(uri("none:")?), None);
+    (new.record_store, new.objects_from) = (Some(bare("none")), None);
     (new.object_cache.folder, new.object_cache.adopts) = (None, true);
     new.keeps_adopted = true;
     Ok(new)
@@ -107,7 +104,7 @@ fn advice(config: &Config) -> impl Iterator<Item = &'static str> {
              erase until you start once with --set object_keep_adopted=false",
         ),
         (
-            !drivers::record_store(config).rest().is_empty(),
+            !record_store(config).rest().is_empty(),
             "the SQL tables are outside the data folder; run `nexus records rebuild`",
         ),
     ];

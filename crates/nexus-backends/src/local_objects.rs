@@ -1,0 +1,47 @@
+//! Opens an object store in a local folder.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
+
+use nexus_config::registry::Location;
+use nexus_driver_local::{LocalConfig, LocalObjectStore};
+use nexus_kernel::Result;
+use nexus_service_api::SystemClock;
+use parking_lot::Mutex;
+
+use crate::runtime::open_in_place;
+
+const SMALLER: usize = 8;
+
+/// The open stores of the zones that may become replicas, by folder. A store unlocks its folder only
+/// when it is dropped, and a download or a watch may still hold it when its zone is converted.
+pub(super) static OPEN: Mutex<BTreeMap<PathBuf, Weak<LocalObjectStore>>> =
+    Mutex::new(BTreeMap::new());
+
+pub fn open(at: Location<'_>) -> Result<Arc<LocalObjectStore>> {
+    if !at.config.is_one_of_many || at.config.member.sites_address.is_none() {
+        return open_new(at);
+    }
+    let folder = at.path_or("objects");
+    if let Some(store) = OPEN.lock().get(&folder).and_then(Weak::upgrade) {
+        return Ok(store);
+    }
+    let (store, mut open) = (open_new(at)?, OPEN.lock());
+    open.retain(|_, other| other.strong_count() > 0);
+    open.insert(folder, Arc::downgrade(&store));
+    Ok(store)
+}
+
+fn open_new(at: Location<'_>) -> Result<Arc<LocalObjectStore>> {
+    let mut config = LocalConfig::new(at.path_or("objects"));
+    if at.config.is_one_of_many {
+        // A busy store keeps several segments on disk, so zones other than the root zone use smaller ones.
+        config.segment_bytes /= SMALLER as u64;
+        config.segments_resting_max *= SMALLER;
+        config.segments_behind_max *= SMALLER;
+    }
+    let reserve = at.config.disk_reserve_bytes;
+    open_in_place(|| LocalObjectStore::open_with_reserve(config, Arc::new(SystemClock), reserve))
+        .map(Arc::new)
+}
