@@ -7,10 +7,10 @@ use std::sync::Arc;
 use azure_storage_blob::models::{
     BlockBlobClientCommitBlockListOptions, BlockBlobClientUploadOptions, BlockLookupList,
 };
-use bytes::{Bytes, BytesMut};
-use futures::{FutureExt, TryStreamExt};
+use bytes::Bytes;
+use futures::FutureExt;
 use nexus_kernel::{ByteStream, Result};
-use nexus_store_api::Condition;
+use nexus_store_api::{Condition, Parts};
 
 use crate::container::{Change, Container, IS_FOLDER, ObjectInfo, etags, mark, marked, timestamp};
 use crate::error::{FailureReason, RequestClass, RequestError};
@@ -22,30 +22,6 @@ const BLOCK_BYTES: usize = 8 << 20;
 /// <https://learn.microsoft.com/azure/storage/blobs/scalability-targets>.
 pub(crate) const OBJECT_BYTES_MAX: u64 = 50_000 * BLOCK_BYTES as u64;
 
-/// Splits a body into blocks.
-struct Blocks {
-    body: ByteStream,
-    /// Bytes that were read with the previous block and belong to the next one.
-    left: Bytes,
-    ended: bool,
-}
-
-impl Blocks {
-    /// Returns the next block and whether it is the last. Every other block is full.
-    async fn next(&mut self) -> Result<(Bytes, bool)> {
-        let mut block = BytesMut::from(std::mem::take(&mut self.left));
-        while !self.ended && block.len() <= BLOCK_BYTES {
-            match self.body.try_next().await? {
-                Some(piece) => block.extend_from_slice(&piece),
-                None => self.ended = true,
-            }
-        }
-        let mut block = block.freeze();
-        self.left = block.split_off(block.len().min(BLOCK_BYTES));
-        Ok((block, self.ended && self.left.is_empty()))
-    }
-}
-
 impl Container {
     /// Stores an object if the condition holds.
     pub(crate) async fn put(
@@ -54,14 +30,10 @@ impl Container {
         body: ByteStream,
         condition: &Condition,
     ) -> Result<Change> {
-        let mut blocks = Blocks {
-            body,
-            left: Bytes::new(),
-            ended: false,
-        };
-        let (first, is_all) = blocks.next().await?;
+        let mut blocks = Parts::new(body, BLOCK_BYTES);
+        let first = blocks.take().await?;
         let (key, checked) = (name.to_owned(), condition.clone());
-        let stored = if is_all {
+        let stored = if blocks.is_done() {
             let put = move |container: Arc<Self>| {
                 async move { container.put_at_once(&key, first, &checked).await }.boxed()
             };
@@ -135,10 +107,10 @@ impl Container {
         name: &str,
         mark: &str,
         first: Bytes,
-        mut blocks: Blocks,
+        mut blocks: Parts,
     ) -> Result<Vec<Vec<u8>>> {
         let blob = self.blob(name).block_blob_client();
-        let (mut ids, mut block, mut is_last) = (Vec::new(), first, false);
+        let (mut ids, mut block) = (Vec::new(), first);
         loop {
             // All block ids of an object must have the same length. The token distinguishes
             // concurrent uploads.
@@ -148,10 +120,10 @@ impl Container {
             // Uncommitted blocks are invisible, so this failure is known to have changed nothing.
             staged.map_err(|failure| self.failed(failure, RequestClass::Read))?;
             ids.push(id);
-            if is_last {
+            if blocks.is_done() {
                 return Ok(ids);
             }
-            (block, is_last) = blocks.next().await?;
+            block = blocks.take().await?;
         }
     }
 

@@ -5,21 +5,20 @@
 //! during which a connection broke: `buffered_resumable_attempt` returns before `handle_error`, and
 //! `next_buffer` moves to the next chunk.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use futures::{FutureExt, TryStreamExt};
+use futures::FutureExt;
 use google_cloud_auth::credentials::{CacheableResource, Credentials};
 use google_cloud_gax::backoff_policy::BackoffPolicy;
 use google_cloud_gax::exponential_backoff::ExponentialBackoff;
 use google_cloud_gax::retry_state::RetryState;
 use http::{Extensions, HeaderValue};
-use nexus_kernel::{ByteStream, Error, Result, Timestamp};
+use nexus_kernel::{Error, Result, Timestamp};
 use nexus_outbound::{Policy, Trust, http_client};
-use nexus_store_api::{Attempts, Progress};
+use nexus_store_api::{Attempts, Parts, Progress};
 use reqwest::{Body, RequestBuilder, Response, Url};
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -52,29 +51,32 @@ enum Answer {
 }
 
 impl Bucket {
-    /// Uploads `begun`, followed by the rest of `body`. An abandoned upload creates no object, and
-    /// the server discards it after a week.
+    /// Uploads a body. An abandoned upload creates no object, and the server discards it after a
+    /// week.
     pub(crate) async fn upload(
         self: &Arc<Self>,
         name: &str,
-        begun: Vec<Bytes>,
-        body: ByteStream,
+        parts: Parts,
         generation: Option<i64>,
     ) -> Result<ObjectInfo, Failure> {
         let uploader = &self.uploader;
         let mut retrier = UploadRetrier::new(self);
         let session = retrier.retry(|| uploader.start(name, generation)).await?;
-        let mut content = Content::new(begun, body);
+        let mut content = Content {
+            parts,
+            offset: 0,
+            crc32c: 0,
+        };
         let (mut interrupted, mut advanced) = (false, true);
         loop {
-            content.fill().await.map_err(Failure::Body)?;
+            let is_last = content.parts.fill().await.map_err(Failure::Body)?;
             if std::mem::take(&mut advanced) {
                 retrier = UploadRetrier::new(self);
             }
             let answer = if interrupted {
                 retrier.attempt(uploader.ask(&session)).await
             } else {
-                let (piece, is_last) = content.next_piece();
+                let piece = content.next_piece(is_last);
                 match is_last {
                     false => retrier.attempt(uploader.send(&session, piece)).await,
                     true => {
@@ -329,65 +331,26 @@ struct Piece {
 
 /// A body being uploaded. Bytes stay buffered until the server confirms them.
 struct Content {
-    body: ByteStream,
-    ended: bool,
-    /// The offset in the body at which `held` begins.
+    parts: Parts,
+    /// The number of bytes that the server has confirmed.
     offset: u64,
-    held: VecDeque<Bytes>,
-    held_bytes: usize,
-    /// The checksum of all bytes read from the body so far.
+    /// The checksum of the confirmed bytes.
     crc32c: u32,
 }
 
 impl Content {
-    fn new(begun: Vec<Bytes>, body: ByteStream) -> Self {
-        Self {
-            body,
-            ended: false,
-            offset: 0,
-            held_bytes: begun.iter().map(Bytes::len).sum(),
-            crc32c: begun
-                .iter()
-                .fold(0, |sum, piece| crc32c::crc32c_append(sum, piece)),
-            held: begun.into(),
-        }
-    }
-
-    /// Buffers one chunk of the body, and at least one more byte to learn whether it is the last
-    /// chunk.
-    async fn fill(&mut self) -> Result<()> {
-        while !self.ended && self.held_bytes <= PIECE_BYTES {
-            match self.body.try_next().await? {
-                Some(piece) => {
-                    self.held_bytes += piece.len();
-                    self.crc32c = crc32c::crc32c_append(self.crc32c, &piece);
-                    self.held.push_back(piece);
-                }
-                None => self.ended = true,
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the next chunk and whether it is the last. Every other chunk has [`PIECE_BYTES`],
-    /// because the server requires a multiple of 256 KiB.
-    fn next_piece(&self) -> (Piece, bool) {
-        let length = self.held_bytes.min(PIECE_BYTES);
-        let mut left = length;
-        let cut = |piece: &Bytes| {
-            let piece = piece.slice(..piece.len().min(left));
-            left -= piece.len();
-            (!piece.is_empty()).then_some(piece)
-        };
-        let bytes = self.held.iter().filter_map(cut).collect();
+    /// Returns the next chunk. Every chunk but the last has [`PIECE_BYTES`], because the server
+    /// requires a multiple of 256 KiB.
+    fn next_piece(&self, is_last: bool) -> Piece {
+        let length = self.parts.held_bytes().min(PIECE_BYTES);
+        let bytes = self.parts.peek(length);
         let (begin, end) = (self.offset, self.offset + length as u64);
-        let is_last = self.ended && length == self.held_bytes;
         let range = match length {
             0 => format!("bytes */{end}"),
             _ if is_last => format!("bytes {begin}-{}/{end}", end - 1),
             _ => format!("bytes {begin}-{}/*", end - 1),
         };
-        (Piece { bytes, range }, is_last)
+        Piece { bytes, range }
     }
 
     /// Discards the bytes that the server has confirmed, and returns whether the upload advanced.
@@ -395,33 +358,34 @@ impl Content {
         let more = end
             .checked_sub(self.offset)
             .and_then(|more| usize::try_from(more).ok());
-        let Some(more) = more.filter(|more| *more <= self.held_bytes) else {
+        let Some(more) = more.filter(|more| *more <= self.parts.held_bytes()) else {
             let why = format!(
                 "the server reports {end} bytes, but had confirmed {}",
                 self.offset
             );
             return Err(Failure::Refused(FailureReason::UploadLost, why.into()));
         };
-        let mut left = more;
-        while let Some(piece) = self.held.pop_front() {
-            if piece.len() > left {
-                self.held.push_front(piece.slice(left..));
-                break;
-            }
-            left -= piece.len();
-        }
-        self.held_bytes -= more;
+        self.crc32c = extend_checksum(self.crc32c, &self.parts.peek(more));
+        self.parts.discard(more);
         self.offset = end;
         Ok(more > 0)
     }
 
     fn check(&self, object: ObjectInfo) -> Result<ObjectInfo, Failure> {
-        if object.crc32c.is_some_and(|sum| sum != self.crc32c) {
+        let expected = extend_checksum(self.crc32c, &self.parts.peek(usize::MAX));
+        if object.crc32c.is_some_and(|sum| sum != expected) {
             let why = format!("generation {} has the wrong checksum", object.generation);
             return Err(Failure::Refused(FailureReason::Damaged, why.into()));
         }
         Ok(object)
     }
+}
+
+/// Returns the CRC32C of the bytes that `sum` covers, followed by `pieces`.
+pub(crate) fn extend_checksum(sum: u32, pieces: &[Bytes]) -> u32 {
+    pieces
+        .iter()
+        .fold(sum, |sum, piece| crc32c::crc32c_append(sum, piece))
 }
 
 /// The JSON representation of an object:

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use futures::{FutureExt, TryStreamExt};
+use futures::FutureExt;
 use nexus_kernel::{ByteStream, Result};
+use nexus_store_api::Parts;
 use serde_json::json;
 
 use crate::bucket::{Bucket, Change, ObjectInfo, made_if};
 use crate::error::{FailureReason, RequestClass};
-use crate::resumable::{Failure, UploadRetrier};
+use crate::resumable::{Failure, UploadRetrier, extend_checksum};
 
 /// The largest body that is buffered in memory and sent in one request.
 pub(crate) const PIECE_BYTES: usize = 8 << 20;
@@ -26,23 +27,19 @@ impl Bucket {
     pub(crate) async fn put(
         self: &Arc<Self>,
         name: &str,
-        mut body: ByteStream,
+        body: ByteStream,
         generation: Option<i64>,
     ) -> Result<Change> {
-        let mut pieces = Vec::new();
-        let mut length = 0;
-        while length <= PIECE_BYTES {
-            let Some(piece) = body.try_next().await? else {
-                let key = name.to_owned();
-                let put = move |bucket: Arc<Self>| {
-                    async move { bucket.put_at_once(&key, pieces, generation).await }.boxed()
-                };
-                return self.change(name, put).await;
+        let mut parts = Parts::new(body, PIECE_BYTES);
+        let is_all = parts.fill().await?;
+        if is_all {
+            let (key, pieces) = (name.to_owned(), parts.peek(PIECE_BYTES));
+            let put = move |bucket: Arc<Self>| {
+                async move { bucket.put_at_once(&key, pieces, generation).await }.boxed()
             };
-            length += piece.len();
-            pieces.push(piece);
+            return self.change(name, put).await;
         }
-        let stored = self.upload(name, pieces, body, generation).await;
+        let stored = self.upload(name, parts, generation).await;
         self.outcome(name, generation, stored).await
     }
 
@@ -89,9 +86,7 @@ impl Bucket {
 /// <https://cloud.google.com/storage/docs/uploading-objects#uploading-an-object>. The put's random
 /// `mark` is the boundary.
 fn multipart(content: Vec<Bytes>, mark: &str, is_marked: bool) -> Vec<Bytes> {
-    let sum = content
-        .iter()
-        .fold(0, |sum, piece| crc32c::crc32c_append(sum, piece));
+    let sum = extend_checksum(0, &content);
     let mut metadata = json!({ "crc32c": BASE64_STANDARD.encode(sum.to_be_bytes()) });
     if is_marked {
         metadata["metadata"] = json!({ MADE_BY: mark });

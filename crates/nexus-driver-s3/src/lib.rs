@@ -16,7 +16,7 @@
 //! | `calls.rs` | retries and deadlines |
 //! | `transfer.rs` | progress reports, which distinguish slow transfers from stalled ones |
 //! | `checksum.rs` | `Content-MD5`, for buckets that require it |
-//! | `upload.rs`, `parts.rs`, `multipart.rs` | single-request and multipart uploads |
+//! | `upload.rs`, `multipart.rs` | single-request and multipart uploads |
 //! | `properties.rs` | preservation of headers, metadata and tags when an object is replaced |
 //! | `download.rs`, `copy.rs`, `remove.rs`, `listing.rs` | downloads, copies, deletes and listings |
 //! | `error.rs` | conversion of the server's errors to Nexus errors |
@@ -39,7 +39,6 @@ mod error;
 mod external;
 mod listing;
 mod multipart;
-mod parts;
 mod probe;
 mod properties;
 mod remove;

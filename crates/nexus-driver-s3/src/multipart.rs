@@ -9,12 +9,11 @@ use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use nexus_kernel::{Error, Result};
-use nexus_store_api::{Condition, run_to_completion};
+use nexus_store_api::{Condition, Parts, run_to_completion};
 use tokio::runtime::Handle;
 
 use crate::bucket::{Bucket, MARK};
 use crate::config::PARTS_MAX;
-use crate::parts::Parts;
 use crate::properties::{Properties, with_properties};
 use crate::upload::{Written, if_none_match};
 
@@ -72,7 +71,7 @@ impl Upload {
             if rest.is_done() {
                 return Ok(None);
             }
-            Ok(Some((rest.next().await?, rest)))
+            Ok(Some((rest.take().await?, rest)))
         });
         let parts = stream::once(future::ok(first)).chain(rest);
         stream::iter(1..)

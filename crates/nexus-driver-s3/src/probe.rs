@@ -6,11 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use nexus_kernel::{Error, Kind, Result};
-use nexus_store_api::Condition;
+use nexus_store_api::{Condition, Parts};
 
 use crate::bucket::Bucket;
 use crate::multipart::Upload;
-use crate::parts::Parts;
 use crate::properties::Properties;
 use crate::upload::Written;
 
@@ -169,7 +168,7 @@ impl Bucket {
         let upload = Upload::begin(self, name, &Properties::default()).await?;
         let body = stream::iter([Ok(CONTENT)]);
         let mut parts = Parts::new(body.boxed(), self.config.part_bytes);
-        let first = parts.next().await?;
+        let first = parts.take().await?;
         let sent = upload.send(first, parts).await?;
         upload.complete(sent, condition).await
     }

@@ -6,12 +6,11 @@ use aws_sdk_s3::primitives::SdkBody;
 use bytes::Bytes;
 use futures::FutureExt;
 use nexus_kernel::{ByteStream, Error, Result};
-use nexus_store_api::Condition;
+use nexus_store_api::{Condition, Parts};
 
 use crate::bucket::{Bucket, MARK, ObjectHead, quoted};
 use crate::calls::RequestError;
 use crate::multipart::Upload;
-use crate::parts::Parts;
 use crate::properties::{Properties, with_properties};
 
 /// The size and etag of the object that a write stored.
@@ -33,7 +32,7 @@ impl Bucket {
     ) -> Result<Option<Written>> {
         let name = self.name(key)?;
         let mut parts = Parts::new(body, self.config.part_bytes);
-        let first = parts.next().await?;
+        let first = parts.take().await?;
         let properties = self.properties_to_put(&name, &first, condition, like);
         let properties = Arc::new(Box::pin(properties).await?);
         let written = match parts.is_done() {

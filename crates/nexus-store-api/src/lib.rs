@@ -29,6 +29,7 @@ mod listeners;
 mod managed;
 #[doc(hidden)]
 pub mod opened;
+mod parts;
 #[doc(hidden)]
 pub mod probe;
 mod progress;
@@ -49,6 +50,8 @@ pub use key_locks::{KeyGuard, KeyLocks};
 pub use listeners::Listeners;
 #[doc(hidden)]
 pub use managed::{Managed, Metric, MetricValue};
+#[doc(hidden)]
+pub use parts::Parts;
 pub use progress::{Attempts, Progress, run_to_completion};
 pub use records::{
     CLAIM_EVERY, Cell, Claim, Edit, Fit, Mark, QueryLimits, RecordSource, RecordStore, Rows,
