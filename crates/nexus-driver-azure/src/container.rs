@@ -14,7 +14,6 @@ use azure_storage_blob::models::{
 };
 use azure_storage_blob::{BlobClient, BlobContainerClient, BlobContainerClientOptions};
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
 use nexus_store_api::{Condition, ExternalObject, KeyLocks, folder_prefix, is_loopback};
@@ -45,7 +44,8 @@ pub(crate) struct Container {
     /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
     pub(crate) calls: Retrier,
-    turns: KeyLocks,
+    /// Finishes each write, even if its caller is cancelled, before the next to the same name.
+    pub(crate) turns: KeyLocks,
 }
 
 /// The name and properties of an object.
@@ -210,10 +210,9 @@ impl Container {
         condition: Condition,
     ) -> Result<Result<bool, Option<ObjectInfo>>> {
         let key = name.clone();
-        let remove = move |container: Arc<Self>| {
-            async move { container.remove_locked(&key, &condition).await }.boxed()
-        };
-        let removed = self.change(&name, remove).await;
+        let container = Arc::clone(self);
+        let remove = async move { container.remove_locked(&key, &condition).await };
+        let removed = self.turns.run(&name, remove.boxed()).await;
         removed.map_err(|failure| self.failed(failure, RequestClass::Write))
     }
 
@@ -267,10 +266,9 @@ impl Container {
     ) -> Result<Change> {
         let origin = self.find(from).await?;
         let (name, checked) = (to.to_owned(), condition.clone());
-        let copy = move |container: Arc<Self>| {
-            async move { container.copy_locked(origin, &name, &checked).await }.boxed()
-        };
-        match self.change(to, copy).await {
+        let container = Arc::clone(self);
+        let copy = async move { container.copy_locked(origin, &name, &checked).await };
+        match self.turns.run(to, copy.boxed()).await {
             Ok(change) => Ok(change),
             // The service could not read the source with the request's credentials, so the copy
             // goes through this process.
@@ -346,16 +344,6 @@ impl Container {
             None if *condition == Condition::Absent => Ok(Err(None)),
             _ => Err(failure.into_protected()),
         }
-    }
-
-    /// Runs a write to completion, even if the caller is cancelled, before the next write to the
-    /// same name starts.
-    pub(crate) async fn change<T: Send + 'static>(
-        self: &Arc<Self>,
-        name: &str,
-        change: impl FnOnce(Arc<Self>) -> BoxFuture<'static, T>,
-    ) -> T {
-        self.turns.run(name, change(self.clone())).await
     }
 
     /// Converts an object to its public form, whose key is relative to the prefix.

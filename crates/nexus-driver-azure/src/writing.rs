@@ -33,18 +33,15 @@ impl Container {
         let mut blocks = Parts::new(body, BLOCK_BYTES);
         let first = blocks.take().await?;
         let (key, checked) = (name.to_owned(), condition.clone());
+        let container = Arc::clone(self);
         let stored = if blocks.is_done() {
-            let put = move |container: Arc<Self>| {
-                async move { container.put_at_once(&key, first, &checked).await }.boxed()
-            };
-            self.change(name, put).await
+            let put = async move { container.put_at_once(&key, first, &checked).await };
+            self.turns.run(name, put.boxed()).await
         } else {
             let mark = mark();
             let ids = self.stage(name, &mark, first, blocks).await?;
-            let commit = move |container: Arc<Self>| {
-                async move { container.commit(&key, &mark, ids, &checked).await }.boxed()
-            };
-            self.change(name, commit).await
+            let commit = async move { container.commit(&key, &mark, ids, &checked).await };
+            self.turns.run(name, commit.boxed()).await
         };
         stored.map_err(|failure| self.failed(failure, RequestClass::Write))
     }
@@ -82,7 +79,8 @@ impl Container {
     /// Stores a folder marker, unless an object with that name exists.
     pub(crate) async fn mark_folder(self: &Arc<Self>, name: &str) -> Result<()> {
         let blob = self.blob(name).block_blob_client();
-        let mark = |container: Arc<Self>| async move {
+        let calls = self.calls;
+        let mark = async move {
             let put = || {
                 let options = BlockBlobClientUploadOptions {
                     if_none_match: Some("*".into()),
@@ -91,9 +89,9 @@ impl Container {
                 };
                 blob.upload(Bytes::new().into(), Some(options))
             };
-            container.calls.ask(put).await
+            calls.ask(put).await
         };
-        match self.change(name, |container| mark(container).boxed()).await {
+        match self.turns.run(name, mark.boxed()).await {
             Err(failure) if failure.reason != FailureReason::Precondition => {
                 Err(self.failed(failure, RequestClass::Write))
             }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use google_cloud_gax::error::Error as Cause;
 use google_cloud_gax::exponential_backoff::{ExponentialBackoff, ExponentialBackoffBuilder};
@@ -42,6 +41,7 @@ pub(crate) struct Bucket {
     /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
     pub(crate) deadline: Duration,
+    /// Finishes each write, even if its caller is cancelled, before the next to the same name.
     pub(crate) turns: KeyLocks,
     /// The HTTP client for downloads.
     pub(crate) storage: Storage,
@@ -153,16 +153,6 @@ impl Bucket {
         }))
     }
 
-    /// Runs a write to completion, even if the caller is cancelled, before the next write to the
-    /// same name starts.
-    pub(crate) async fn change<T: Send + 'static>(
-        self: &Arc<Self>,
-        name: &str,
-        change: impl FnOnce(Arc<Self>) -> BoxFuture<'static, T>,
-    ) -> T {
-        self.turns.run(name, change(self.clone())).await
-    }
-
     /// Returns a random token that identifies one put.
     pub(crate) fn mark() -> String {
         format!("{:032x}", SystemEntropy.id())
@@ -215,10 +205,9 @@ impl Bucket {
         generation: Option<i64>,
     ) -> Result<Result<(), Option<ObjectInfo>>> {
         let key = name.clone();
-        let remove = move |bucket: Arc<Self>| {
-            async move { bucket.remove_locked(&key, generation).await }.boxed()
-        };
-        self.change(&name, remove).await
+        let bucket = Arc::clone(self);
+        let remove = async move { bucket.remove_locked(&key, generation).await };
+        self.turns.run(&name, remove.boxed()).await
     }
 
     async fn remove_locked(
@@ -276,10 +265,9 @@ impl Bucket {
         generation: Option<i64>,
     ) -> Result<Change> {
         let name = to.clone();
-        let copy = move |bucket: Arc<Self>| {
-            async move { bucket.copy_locked(&from, &to, generation).await }.boxed()
-        };
-        self.change(&name, copy).await
+        let bucket = Arc::clone(self);
+        let copy = async move { bucket.copy_locked(&from, &to, generation).await };
+        self.turns.run(&name, copy.boxed()).await
     }
 
     async fn copy_locked(&self, from: &str, to: &str, generation: Option<i64>) -> Result<Change> {

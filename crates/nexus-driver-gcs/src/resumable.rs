@@ -114,15 +114,13 @@ impl Bucket {
     ) -> Result<Answer, Failure> {
         // The attempt continues if the caller is cancelled, so it must own its timeout.
         let mut moved = std::mem::replace(retrier, UploadRetrier::new(self));
-        let send = move |bucket: Arc<Self>| {
-            async move {
-                let answer = moved.attempt(bucket.uploader.send(&session, piece)).await;
-                (answer, moved)
-            }
-            .boxed()
+        let bucket = Arc::clone(self);
+        let send = async move {
+            let answer = moved.attempt(bucket.uploader.send(&session, piece)).await;
+            (answer, moved)
         };
         let answer;
-        (answer, *retrier) = self.change(name, send).await;
+        (answer, *retrier) = self.turns.run(name, send.boxed()).await;
         answer
     }
 }

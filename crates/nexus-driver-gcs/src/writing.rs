@@ -34,10 +34,9 @@ impl Bucket {
         let is_all = parts.fill().await?;
         if is_all {
             let (key, pieces) = (name.to_owned(), parts.peek(PIECE_BYTES));
-            let put = move |bucket: Arc<Self>| {
-                async move { bucket.put_at_once(&key, pieces, generation).await }.boxed()
-            };
-            return self.change(name, put).await;
+            let bucket = Arc::clone(self);
+            let put = async move { bucket.put_at_once(&key, pieces, generation).await };
+            return self.turns.run(name, put.boxed()).await;
         }
         let stored = self.upload(name, parts, generation).await;
         self.outcome(name, generation, stored).await

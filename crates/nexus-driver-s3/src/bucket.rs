@@ -18,7 +18,6 @@ use aws_sdk_s3::config::{
 };
 use aws_sdk_s3::operation::head_object::HeadObjectOutput;
 use aws_sdk_s3::primitives::DateTime;
-use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Entropy;
 use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, KeyLocks, check_key};
@@ -48,6 +47,7 @@ pub(crate) struct Bucket {
     pub(crate) address: String,
     /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
+    /// Finishes each write, even if its caller is cancelled, before the next to the same name.
     pub(crate) turns: KeyLocks,
     /// Whether the bucket holds blobs, as opposed to being an attached store.
     pub(crate) holds_blobs: bool,
@@ -186,16 +186,6 @@ impl Bucket {
             modified: Timestamp(modified.secs().saturating_mul(1_000_000_000)),
             etag: quoted(etag),
         })
-    }
-
-    /// Runs a write to completion, even if the caller is cancelled, before the next write to the
-    /// same key starts.
-    pub(crate) async fn change<T: Send + 'static>(
-        self: &Arc<Self>,
-        name: &str,
-        change: impl FnOnce(Arc<Self>) -> BoxFuture<'static, T>,
-    ) -> T {
-        self.turns.run(name, change(self.clone())).await
     }
 
     /// Returns a random token that identifies one put.

@@ -92,10 +92,9 @@ impl Bucket {
             .set_bucket_key_enabled(cipher.bucket_key)
             .set_storage_class(properties.class)
             .set_website_redirect_location(properties.redirect);
-        let copy = |bucket: Arc<Self>| {
-            async move { bucket.calls.ask(|| request.clone().send()).await }.boxed()
-        };
-        let copied = self.change(to, copy).await;
+        let bucket = Arc::clone(self);
+        let copy = async move { bucket.calls.ask(|| request.clone().send()).await };
+        let copied = self.turns.run(to, copy.boxed()).await;
         let copied = copied.map_err(|failure| self.not_copied(from, failure))?;
         let etag = copied.copy_object_result.and_then(|copied| copied.e_tag);
         Ok(Written {

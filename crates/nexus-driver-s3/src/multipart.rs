@@ -149,8 +149,8 @@ impl Upload {
     ) -> Result<Option<Written>> {
         let (bucket, name) = (self.bucket.clone(), self.name.clone());
         let (condition, size) = (condition.clone(), sent.size);
-        let complete = |_| async { self.complete_locked(sent, condition).await }.boxed();
-        let etag = bucket.change(&name, complete).await?;
+        let complete = self.complete_locked(sent, condition);
+        let etag = bucket.turns.run(&name, complete.boxed()).await?;
         Ok(etag.map(|etag| Written { size, etag }))
     }
 

@@ -18,10 +18,9 @@ impl Bucket {
     ) -> Result<Changed<bool>> {
         let (name, condition) = (self.name(key)?, condition.clone());
         let key = name.clone();
-        let remove = move |bucket: Arc<Self>| {
-            async move { bucket.remove_locked(&key, &condition).await }.boxed()
-        };
-        self.change(&name, remove).await
+        let bucket = Arc::clone(self);
+        let remove = async move { bucket.remove_locked(&key, &condition).await };
+        self.turns.run(&name, remove.boxed()).await
     }
 
     async fn remove_locked(&self, name: &str, condition: &Condition) -> Result<Changed<bool>> {

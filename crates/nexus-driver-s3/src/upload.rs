@@ -74,10 +74,9 @@ impl Bucket {
     ) -> Result<Option<Written>> {
         let size = bytes.len() as u64;
         let (key, condition) = (name.to_owned(), condition.clone());
-        let put = move |bucket: Arc<Self>| {
-            async move { bucket.put_locked(&key, bytes, condition, &properties).await }.boxed()
-        };
-        let etag = self.change(name, put).await?;
+        let bucket = Arc::clone(self);
+        let put = async move { bucket.put_locked(&key, bytes, condition, &properties).await };
+        let etag = self.turns.run(name, put.boxed()).await?;
         Ok(etag.map(|etag| Written { size, etag }))
     }
 
