@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_store_api::{
     Changed, Condition, ExternalBlob, ExternalCapabilities, ExternalObject, ExternalStore,
-    KEY_BYTES_MAX, ListRequest, Listing, check_key,
+    KEY_BYTES_MAX, ListRequest, Listing, check_key, first_in_folder,
 };
 
 use crate::AzureConfig;
@@ -168,23 +168,8 @@ impl ExternalStore for AzureContainer {
     }
 
     async fn has_folder(&self, key: &str) -> Result<bool> {
-        let mut marker = None;
-        // A page may be empty even though more pages follow.
-        loop {
-            let page = Page {
-                prefix: format!("{key}/"),
-                limit: 1,
-                marker,
-                ..Page::default()
-            };
-            let listed = self.container.page(page).await?;
-            if !listed.objects.is_empty() {
-                return Ok(true);
-            }
-            marker = listed.next;
-            if marker.is_none() {
-                break;
-            }
+        if first_in_folder(self, key).await?.is_some() {
+            return Ok(true);
         }
         let Ok(name) = self.name(key) else {
             return Ok(false);

@@ -201,7 +201,7 @@ pub trait ExternalStore: Send + Sync + 'static {
 
 /// Returns the first object below a folder. It loops because a page can be empty although more
 /// follow.
-async fn first_in_folder<S: ExternalStore + ?Sized>(
+pub async fn first_in_folder<S: ExternalStore + ?Sized>(
     store: &S,
     key: &str,
 ) -> Result<Option<ExternalObject>> {

@@ -42,6 +42,8 @@ pub use cache::{
     CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, MessageStream, cache_fits, lifetime_ms,
 };
 pub use derived::{DerivedStore, EmbeddedContent, NearestQuery, Neighbour};
+#[doc(hidden)]
+pub use external::first_in_folder;
 pub use external::{
     Changed, Condition, ExternalBlob, ExternalCapabilities, ExternalObject, ExternalStore,
     KEY_BYTES_MAX, ListRequest, Listing, OpenExternal, check_key,
