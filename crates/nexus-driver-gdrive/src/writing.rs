@@ -363,11 +363,7 @@ impl Writer {
 }
 
 fn holds(condition: &Condition, file: Option<&File>) -> bool {
-    match condition {
-        Condition::None => true,
-        Condition::Absent => file.is_none(),
-        Condition::Etag(etag) => file.is_some_and(|file| file.content_etag() == *etag),
-    }
+    condition.holds(file.map(File::content_etag).as_deref())
 }
 
 fn refused<T>(key: &str, file: Option<&File>) -> Changed<T> {

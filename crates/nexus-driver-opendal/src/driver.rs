@@ -451,11 +451,8 @@ impl Folder {
 
 /// Fails with `Conflict` unless the condition holds. Returns whether there is an object.
 fn check(condition: &Condition, found: Option<&ExternalObject>) -> Result<bool> {
-    match (condition, found) {
-        (Condition::None, _) | (Condition::Absent, None) => Ok(found.is_some()),
-        (Condition::Etag(etag), Some(object)) if *etag == object.etag => Ok(true),
-        _ => Err(error::changed()),
-    }
+    let holds = condition.holds(found.map(|object| &*object.etag));
+    holds.then_some(found.is_some()).ok_or_else(error::changed)
 }
 
 fn object(key: &str, entry: Option<Entry>) -> Option<ExternalObject> {
