@@ -5,7 +5,6 @@ pub(crate) mod handles;
 pub(crate) mod idempotency;
 pub(crate) mod list;
 pub(crate) mod meta;
-pub(crate) mod path_locks;
 pub(crate) mod quotas;
 pub(crate) mod read;
 pub(crate) mod rewrite;

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
+use nexus_store_api::KeyLocks;
 use tokio::sync::Semaphore;
 
 use crate::cleanup::housekeeping::state::State as HousekeepingState;
@@ -13,7 +14,6 @@ use crate::coordination::file_locks::table::FileLocks;
 use crate::coordination::locks::memory::LocksInMemory;
 use crate::coordination::tasks::memory::QueuesInMemory;
 use crate::files::handles::open_inodes::OpenInodes;
-use crate::files::path_locks::PathLocks;
 use crate::files::quotas::locks::QuotaLocks;
 use crate::files::uploads::memory::UploadsInMemory;
 use crate::history::feed::tail::Tail;
@@ -28,7 +28,7 @@ pub(crate) struct Shared {
     pub config: ZoneConfig,
     pub handles: Arc<OpenInodes>,
     /// Serialises read-modify-write operations on the same path.
-    pub rewriting: PathLocks,
+    pub rewriting: KeyLocks,
     pub locks: LocksInMemory,
     /// The `flock` and `fcntl` locks taken through mounts.
     pub file_locks: FileLocks,

@@ -10,7 +10,7 @@ use nexus_api::Quota;
 use nexus_kernel::{Error, Guard, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Authorizer, Context, Places, Settings};
-use nexus_store_api::{RecordSource, ServiceTable};
+use nexus_store_api::{KeyLocks, RecordSource, ServiceTable};
 use nexus_tree::intercept::Interceptor;
 use nexus_tree::quota::Meter;
 use tokio::sync::Semaphore;
@@ -26,7 +26,6 @@ use crate::coordination::locks::memory::LocksInMemory;
 use crate::coordination::tasks::memory::QueuesInMemory;
 use crate::files::handles;
 use crate::files::handles::open_inodes::OpenInodes;
-use crate::files::path_locks::PathLocks;
 use crate::files::quotas::locks::QuotaLocks;
 use crate::files::uploads::memory::UploadsInMemory;
 use crate::history::feed::tail::Tail;
@@ -340,7 +339,7 @@ async fn open_shared(
         tree: Arc::new(tree),
         config,
         handles,
-        rewriting: PathLocks::default(),
+        rewriting: KeyLocks::default(),
         locks: LocksInMemory::default(),
         file_locks: FileLocks::default(),
         quota_locks: QuotaLocks::default(),

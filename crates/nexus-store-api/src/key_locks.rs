@@ -62,3 +62,6 @@ impl Drop for KeyGuard {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -28,7 +28,7 @@ impl Session {
     ) -> Result<Changed> {
         let asked = &options.precondition;
         let path = path::normalize(path)?;
-        let _alone = self.zone.rewriting.lock(path).await;
+        let _alone = self.zone.rewriting.take(path).await;
         for _ in 0..REWRITES_MAX {
             self.caller.check_may_continue()?;
             let before = match self.read_base(|at| self.file(path, at)).await? {

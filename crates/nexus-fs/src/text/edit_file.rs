@@ -82,7 +82,7 @@ impl Session {
                 // Edits that have collided take turns, instead of all repeating their work each time.
                 Err(error) if options.if_match.is_none() && error.kind() == Kind::Conflict => {
                     match alone {
-                        None => alone = Some(self.zone.rewriting.lock(path).await),
+                        None => alone = Some(self.zone.rewriting.take(path).await),
                         Some(_) => tokio::task::yield_now().await,
                     }
                 }

@@ -90,7 +90,7 @@ impl Session {
             if attempt > 0 || place.is_some() {
                 permit_lock(&self.caller, target, Action::Write).await?;
             }
-            let _alone = self.zone.locks.acquiring.lock(&target.name).await;
+            let _alone = self.zone.locks.acquiring.take(&target.name).await;
             let stored = self.zone.lock_rows(&target.lock).await?;
             if let Some(place) = place
                 && !stored.queue.iter().any(|row| row.stamp == place.number)
@@ -175,7 +175,7 @@ impl Session {
         deadline: Timestamp,
     ) -> Result<(QueuePlace, LockRecord)> {
         for _ in 0..ATTEMPTS_MAX {
-            let _alone = self.zone.locks.acquiring.lock(&target.name).await;
+            let _alone = self.zone.locks.acquiring.take(&target.name).await;
             let stored = self.zone.lock_rows(&target.lock).await?;
             let now = self.zone.now();
             check_queue(target, &stored, now)?;

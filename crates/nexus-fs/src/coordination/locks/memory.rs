@@ -1,14 +1,15 @@
 //! The in-memory state of a zone's locks. Leases and queues themselves are in the metastore.
 
+use nexus_store_api::KeyLocks;
+
 use super::floors::Floors;
 use super::waiting::Waiting;
-use crate::files::path_locks::PathLocks;
 
 /// The state of locks that is kept while the zone is open.
 #[derive(Default)]
 pub(crate) struct LocksInMemory {
     /// Serialises attempts to acquire the same lock, by the lock's name.
-    pub(super) acquiring: PathLocks,
+    pub(super) acquiring: KeyLocks,
     pub(super) floors: Floors,
     pub(super) waiting: Waiting,
 }
