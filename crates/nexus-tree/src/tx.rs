@@ -48,6 +48,7 @@ mod replacing;
 pub use commit::Committed;
 pub(crate) use commit::Preparation;
 use erasing::Erased;
+pub use extensions::unchanged;
 use forked::Forked;
 use lineage::Derived;
 
@@ -72,10 +73,7 @@ impl<T: Clone + PartialEq> Slot<T> {
     }
 
     fn guard(&self, key: Bytes) -> Guard {
-        match self.row {
-            Some(revision) => Guard::RevisionIs(key, revision),
-            None => Guard::Absent(key),
-        }
+        unchanged(key, self.row)
     }
 
     /// Returns the old value if it was inherited from a fork's origin.

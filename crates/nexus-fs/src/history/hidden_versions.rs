@@ -6,7 +6,7 @@ use nexus_kernel::{Entry, Guard, Op, Result, Revision};
 
 use crate::history::log::{Change, ChangeKind};
 use crate::records::{ChangeRecord, kind_code, unreadable};
-use crate::tx::Tx;
+use crate::tx::{Tx, unchanged};
 use crate::types::FileKind;
 use crate::view::View;
 
@@ -95,10 +95,7 @@ impl HiddenVersions {
 
     /// Returns the guard that the row is as it was read.
     pub(crate) fn guard(&self) -> Guard {
-        match self.row_revision {
-            Some(revision) => Guard::RevisionIs(self.row.clone(), revision),
-            None => Guard::Absent(self.row.clone()),
-        }
+        unchanged(self.row.clone(), self.row_revision)
     }
 
     /// Returns the change that stores the ranges, or deletes the row if there are none.

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use nexus_kernel::{
-    Commit, Durability, Error, Freshness, Guard, KeyRange, Op, Result, Revision, Scan, Txn, Value,
+    Commit, Durability, Error, Freshness, KeyRange, Op, Result, Revision, Scan, Txn, Value,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -18,7 +18,7 @@ use super::part::{ABORTS, APPLIED, DECISIONS};
 use crate::keys;
 use crate::records::{self, LogRecord};
 use crate::tree::Tree;
-use crate::tx::Tx;
+use crate::tx::{Tx, unchanged};
 
 /// The fact of an error after which the whole transaction may succeed if it starts again.
 pub const MAY_RESTART: &str = "may_restart";
@@ -30,13 +30,6 @@ fn decision_key(participant: &str) -> Bytes {
     format!("{DECISIONS}{participant}").into()
 }
 
-fn unchanged(key: Bytes, row: Option<&Value>) -> Guard {
-    match row {
-        Some(row) => Guard::RevisionIs(key, row.revision),
-        None => Guard::Absent(key),
-    }
-}
-
 #[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Makes this commit the decision to commit a transaction.
@@ -46,13 +39,12 @@ impl Tx<'_> {
         participants: &[String],
         epoch: u64,
     ) -> Result<()> {
-        let aborts = self.view().get(ABORTS).await?;
+        let aborts = self.read_guarded(Bytes::from_static(ABORTS)).await?;
         if aborts.as_ref().map_or(0, |row| row.revision.0) != epoch {
             let message = "the change across zones was aborted, because it was interrupted or took \
                  more than 10 seconds; try again, or split it";
             return Err(Error::conflict(message).with(MAY_RESTART, true));
         }
-        self.add_guard(unchanged(Bytes::from_static(ABORTS), aborts.as_ref()));
         for participant in participants {
             self.also(Op::Put(decision_key(participant), id.to_owned().into()));
         }
@@ -83,7 +75,7 @@ impl Transactions {
             if row.as_ref().is_some_and(|row| *row.bytes == *id.as_bytes()) {
                 return self.sync().await.map(|()| true);
             }
-            let guards = vec![unchanged(key.clone(), row.as_ref())];
+            let guards = vec![unchanged(key.clone(), row.as_ref().map(|row| row.revision))];
             let ops = vec![
                 Op::Put(Bytes::from_static(ABORTS), Bytes::new()),
                 Op::Delete(Bytes::from_static(keys::ROOM)),

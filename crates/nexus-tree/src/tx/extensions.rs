@@ -1,10 +1,27 @@
 //! Methods with which a feature adds its own guards, operations and options to a transaction.
 
-use nexus_kernel::{Guard, Op};
+use bytes::Bytes;
+use nexus_kernel::{Guard, Op, Result, Revision, Value};
 
 use super::Tx;
 
+/// Returns a guard that a row is still at `revision` or, for `None`, is still absent.
+pub fn unchanged(key: Bytes, revision: Option<Revision>) -> Guard {
+    match revision {
+        Some(revision) => Guard::RevisionIs(key, revision),
+        None => Guard::Absent(key),
+    }
+}
+
+#[nexus_macros::declare_send]
 impl Tx<'_> {
+    /// Reads a row, and adds a guard that it is unchanged at the commit.
+    pub async fn read_guarded(&mut self, key: Bytes) -> Result<Option<Value>> {
+        let row = self.view.get(&key).await?;
+        self.add_guard(unchanged(key, row.as_ref().map(|row| row.revision)));
+        Ok(row)
+    }
+
     /// Sets the error message for a transaction that exceeds the size of one commit.
     pub fn explain_too_large(&mut self, message: &'static str) {
         self.too_large = message;

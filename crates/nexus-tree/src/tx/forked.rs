@@ -129,12 +129,7 @@ impl Tx<'_> {
     /// Requires that no other commit changes the names in a fork's directory from now on. It guards
     /// a single row, because a directory can have more whiteouts than one commit can guard.
     pub async fn watch_names(&mut self, dir: u64) -> Result<()> {
-        let key = keys::names_of_fork(dir);
-        let row = self.view.get(&key).await?;
-        self.add_guard(match row {
-            Some(row) => Guard::RevisionIs(key, row.revision),
-            None => Guard::Absent(key),
-        });
+        self.read_guarded(keys::names_of_fork(dir)).await?;
         Ok(())
     }
 

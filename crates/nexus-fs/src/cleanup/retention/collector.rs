@@ -26,6 +26,7 @@ use crate::keys;
 use crate::records;
 use crate::session::Session;
 use crate::shared::Shared;
+use crate::tx::unchanged;
 
 /// The maximum number of contents that a dry run holds in memory to work out which blobs would be
 /// deleted.
@@ -251,10 +252,7 @@ impl ProgressRow {
     }
 
     fn guard(&self, key: Bytes) -> Guard {
-        match &self.0 {
-            Some(row) => Guard::RevisionIs(key, row.revision),
-            None => Guard::Absent(key),
-        }
+        unchanged(key, self.0.as_ref().map(|row| row.revision))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::{Durability, Error, Freshness, Guard, Outcome, Result};
+use nexus_kernel::{Durability, Error, Freshness, Outcome, Result};
 use nexus_macros::compile_once;
 
 use super::memory::Queue;
@@ -11,7 +11,7 @@ use super::rows::Edit;
 use crate::session::Session;
 use crate::steps::{CustomStep, Step};
 use crate::tree::Tree;
-use crate::tx::Tx;
+use crate::tx::{Tx, unchanged};
 use crate::types::Changed;
 
 pub(super) fn contended() -> Error {
@@ -40,10 +40,7 @@ impl CustomStep for EditStep {
             return Err(contended());
         }
         for (key, revision) in &self.0.expected {
-            tx.add_guard(match revision {
-                Some(revision) => Guard::RevisionIs(key.clone(), *revision),
-                None => Guard::Absent(key.clone()),
-            });
+            tx.add_guard(unchanged(key.clone(), *revision));
         }
         self.0.ops().for_each(|op| tx.also(op));
         Ok(None)

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::run_forks;
-use nexus_kernel::{Error, Guard, Kind, Op, Result, Revision};
+use nexus_kernel::{Error, Kind, Op, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
@@ -103,7 +103,8 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     // Guard against any directory moving, and any file crossing from one part to another, before
     // the commit.
     tx.moves_directory();
-    guard_crossing_files(tx).await?;
+    tx.read_guarded(Bytes::from_static(keys::FILES_CROSSED))
+        .await?;
     // Guard against the origin being removed.
     tx.inode(origin).await?;
     let base = tx.tree().revision_to_read().await?;
@@ -194,17 +195,6 @@ async fn check_readers(
     }
     tx.permit_below(Action::Read, source).await?;
     tx.warn_of_copy(source, target).await;
-    Ok(())
-}
-
-/// Adds a guard that fails the commit if any file crosses from one part to another before it.
-async fn guard_crossing_files(tx: &mut Tx<'_>) -> Result<()> {
-    let key = Bytes::from_static(keys::FILES_CROSSED);
-    let crossed = tx.view().get(&key).await?;
-    tx.add_guard(match crossed {
-        Some(row) => Guard::RevisionIs(key, row.revision),
-        None => Guard::Absent(key),
-    });
     Ok(())
 }
 
@@ -327,11 +317,9 @@ async fn depth_over(tx: &Tx<'_>, sources: &[u64]) -> Result<u32> {
 
 /// Allocates a part in the fork for each part of the origin.
 async fn take_parts(tx: &mut Tx<'_>, sources: Vec<u64>) -> Result<Vec<PartPair>> {
-    let counter = tx.view().get(keys::NEXT_PART).await?;
     let key = Bytes::from_static(keys::NEXT_PART);
-    let first = counter
-        .as_ref()
-        .map_or(1, |row| keys::last_number(&row.bytes));
+    let counter = tx.read_guarded(key.clone()).await?;
+    let first = counter.map_or(1, |row| keys::last_number(&row.bytes));
     let end = first + sources.len() as u64;
     if end > PARTS_END {
         return Err(Error::limit(
@@ -339,10 +327,6 @@ async fn take_parts(tx: &mut Tx<'_>, sources: Vec<u64>) -> Result<Vec<PartPair>>
              new zone",
         ));
     }
-    tx.add_guard(match counter {
-        Some(row) => Guard::RevisionIs(key.clone(), row.revision),
-        None => Guard::Absent(key.clone()),
-    });
     tx.also(Op::Put(key, Bytes::copy_from_slice(&end.to_be_bytes())));
     let pairs = sources.into_iter().zip(first..);
     Ok(pairs

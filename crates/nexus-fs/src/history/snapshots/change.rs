@@ -133,14 +133,8 @@ async fn create(
 /// Allocates the next snapshot number of a directory.
 async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
     let key = keys::numbered_snapshot(directory, 0);
-    let last = tx.view().get(&key).await?;
-    let number = 1 + last
-        .as_ref()
-        .map_or(0, |last| keys::last_number(&last.bytes));
-    tx.add_guard(match last {
-        Some(last) => Guard::RevisionIs(key.clone(), last.revision),
-        None => Guard::Absent(key.clone()),
-    });
+    let last = tx.read_guarded(key.clone()).await?;
+    let number = 1 + last.map_or(0, |last| keys::last_number(&last.bytes));
     let value = Bytes::copy_from_slice(&number.to_be_bytes());
     tx.also(Op::Put(key, value));
     Ok(number)

@@ -7,7 +7,7 @@ use crate::forks::Part;
 use crate::forks::pins::{MergedRecord, PastMerge};
 use crate::keys;
 use crate::records;
-use crate::tx::Tx;
+use crate::tx::{Tx, unchanged};
 use crate::view::View;
 
 /// The number of merges that are remembered for each fork and target.
@@ -127,10 +127,8 @@ impl MergeHistory {
 
     async fn read_guarded(&mut self, view: View<'_>, key: Bytes) -> Result<Option<Value>> {
         let row = view.get(&key).await?;
-        self.guards.push(match &row {
-            Some(row) => Guard::RevisionIs(key, row.revision),
-            None => Guard::Absent(key),
-        });
+        self.guards
+            .push(unchanged(key, row.as_ref().map(|row| row.revision)));
         Ok(row)
     }
 }
