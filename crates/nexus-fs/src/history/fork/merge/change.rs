@@ -19,6 +19,7 @@ use crate::records::{InodeRecord, unreadable};
 use crate::resolve::End;
 use crate::tx::Tx;
 use crate::types::Stat;
+use crate::view::View;
 
 pub(super) struct Planner<'p, 'a> {
     pub tx: &'p mut Tx<'a>,
@@ -76,7 +77,7 @@ impl Planner<'_, '_> {
     /// not count.
     pub(super) async fn is_changed(&self, old: &Stat, ours: &TargetEntry) -> Result<bool> {
         let facts = |of: &InodeRecord| (of.etag.clone(), of.mode, of.uid, of.gid);
-        let before = self.record_before(old).await?;
+        let before = record_in(self.sides.before(), old).await?;
         if facts(&before) != facts(&ours.record) {
             return Ok(true);
         }
@@ -89,11 +90,11 @@ impl Planner<'_, '_> {
             return Ok(());
         };
         let path = &change.path;
-        let Some(spot) = self.spot_in_theirs(path, new.ino.0).await? else {
+        let Some(spot) = self.spot(self.sides.theirs(), path, new.ino.0).await? else {
             // The parent directory no longer exists in the target.
             return self.add_again(path, new).await;
         };
-        let theirs = self.record_theirs(new).await?;
+        let theirs = record_in(self.sides.theirs(), new).await?;
         let taken = spot.found.filter(|_| !self.is_free(&spot));
         let Some(taken) = taken else {
             if self.replace_backed_up(path, new, &spot).await? {
@@ -144,11 +145,11 @@ impl Planner<'_, '_> {
         let target = self.path_by_name(path);
         // Whatever has this path before the merge is not in the way in a new directory.
         if !new.is_dir()
-            && let Some(at) = self.spot_in_theirs(path, new.ino.0).await?
+            && let Some(at) = self.spot(self.sides.theirs(), path, new.ino.0).await?
             && matches!(at.directory.is, DirectoryRef::New(_))
         {
             if self.conflict(MergeConflictKind::Removed, target) {
-                let theirs = self.record_theirs(new).await?;
+                let theirs = record_in(self.sides.theirs(), new).await?;
                 self.place_new(path, at, new.ino.0, &theirs).await?;
             }
             return Ok(());
@@ -165,7 +166,7 @@ impl Planner<'_, '_> {
             return Ok(());
         }
         if self.conflict(MergeConflictKind::Removed, target.clone()) {
-            let theirs = self.record_theirs(new).await?;
+            let theirs = record_in(self.sides.theirs(), new).await?;
             let made = NewEntry::of(self.sides.theirs(), path, new.ino.0, &theirs).await?;
             self.plan.note(MergeChangeKind::Added, target.clone());
             self.plan.taken.take_path(target.clone());
@@ -212,8 +213,8 @@ impl Planner<'_, '_> {
         (path, old, new): (&str, &Stat, &Stat),
         ours: &TargetEntry,
     ) -> Result<()> {
-        let before = self.record_before(old).await?;
-        let theirs = self.record_theirs(new).await?;
+        let before = record_in(self.sides.before(), old).await?;
+        let theirs = record_in(self.sides.theirs(), new).await?;
         if theirs.etag != before.etag && theirs.etag != ours.record.etag {
             let ino = new.ino.0;
             if ours.record.etag == before.etag {
@@ -259,7 +260,7 @@ impl Planner<'_, '_> {
         old: &Stat,
     ) -> Result<Option<(String, u64)>> {
         let path = change.old_path.as_deref().unwrap_or(&change.path);
-        let spot = self.spot_in_before(path, old.ino.0).await?;
+        let spot = self.spot(self.sides.before(), path, old.ino.0).await?;
         let counterpart = self.sides.counterpart(old.ino.0).await?;
         let named = match spot.and_then(|spot| Some((spot.path(), spot.found?.ino))) {
             Some(named) if Some(named.1) == counterpart => return Ok(Some(named)),
@@ -292,37 +293,20 @@ impl Planner<'_, '_> {
         Ok(TargetEntry { path, ino, record })
     }
 
-    pub(super) async fn spot_in_before(
+    /// Returns the location in the target that corresponds to a name in one state of the fork.
+    pub(super) async fn spot(
         &mut self,
+        fork: View<'_>,
         path: &str,
         ino: u64,
     ) -> Result<Option<Location>> {
-        let Some((parent, name)) =
-            name_in_fork(self.sides, &self.sides.before(), path, ino).await?
-        else {
+        let Some((parent, name)) = name_in_fork(self.sides, &fork, path, ino).await? else {
             return Ok(None);
         };
-        self.spot(ino, parent, &name).await
-    }
-
-    pub(super) async fn spot_in_theirs(
-        &mut self,
-        path: &str,
-        ino: u64,
-    ) -> Result<Option<Location>> {
-        let Some((parent, name)) =
-            name_in_fork(self.sides, &self.sides.theirs(), path, ino).await?
-        else {
-            return Ok(None);
-        };
-        self.spot(ino, parent, &name).await
-    }
-
-    async fn spot(&mut self, ino: u64, parent: u64, name: &str) -> Result<Option<Location>> {
         if ino == self.sides.root() {
             return self.top().await;
         }
-        self.places.spot(self.tx, self.sides, (parent, name)).await
+        self.places.spot(self.tx, self.sides, (parent, &name)).await
     }
 
     /// Returns the location of the target directory itself, which a merge can modify but never
@@ -349,18 +333,11 @@ impl Planner<'_, '_> {
         let rest = path.strip_prefix(&self.sides.fork_path).unwrap_or(path);
         format!("{}{rest}", self.sides.target.path.trim_end_matches('/'))
     }
+}
 
-    async fn record_before(&self, old: &Stat) -> Result<InodeRecord> {
-        let found = self.sides.before().inode(old.ino.0).await?;
-        found
-            .map(|inode| inode.record.clone())
-            .ok_or_else(|| unreadable("inode of a name"))
-    }
-
-    async fn record_theirs(&self, new: &Stat) -> Result<InodeRecord> {
-        let found = self.sides.theirs().inode(new.ino.0).await?;
-        found
-            .map(|inode| inode.record.clone())
-            .ok_or_else(|| unreadable("inode of a name"))
-    }
+async fn record_in(fork: View<'_>, stat: &Stat) -> Result<InodeRecord> {
+    let found = fork.inode(stat.ino.0).await?;
+    found
+        .map(|inode| inode.record.clone())
+        .ok_or_else(|| unreadable("inode of a name"))
 }

@@ -57,7 +57,9 @@ impl Planner<'_, '_> {
                 self.expect_directory(change).await?;
             }
             for one in &mut moves {
-                one.to = self.spot_in_theirs(one.new_path, one.new.ino.0).await?;
+                one.to = self
+                    .spot(self.sides.theirs(), one.new_path, one.new.ino.0)
+                    .await?;
             }
             let mut blocked = self.blocked(&moves);
             if blocked.is_empty() {
@@ -91,7 +93,7 @@ impl Planner<'_, '_> {
                 lost.push(change);
                 continue;
             };
-            let from = self.spot_in_before(old_path, old.ino.0).await?;
+            let from = self.spot(self.sides.before(), old_path, old.ino.0).await?;
             let stayed = from.is_some_and(|from| from.path() == ours.path);
             let goes =
                 stayed && ours.record.file_kind() == old.kind && !left_out.contains(&change.path);
@@ -146,7 +148,7 @@ impl Planner<'_, '_> {
             return Ok(());
         };
         let ino = new.ino.0;
-        if let Some(spot) = self.spot_in_theirs(&change.path, ino).await?
+        if let Some(spot) = self.spot(self.sides.theirs(), &change.path, ino).await?
             && self.is_free(&spot)
         {
             match self.plan.taken.take(&spot) {
