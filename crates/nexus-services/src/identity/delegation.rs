@@ -27,6 +27,23 @@ pub(super) fn chain<'t>(table: &'t Table, key: &'t Stored) -> impl Iterator<Item
     std::iter::successors(Some(key), above).take(DEPTH_MAX + 2)
 }
 
+/// Returns the wanted keys whose parent has the same holder as `parent`. A holder's delegated keys
+/// count as a separate holder.
+pub(super) fn issued_by_holder<'t>(
+    table: &'t Table,
+    parent: &Stored,
+    wanted: impl Fn(&Stored) -> bool,
+) -> Vec<&'t Stored> {
+    let holder = |key: &Stored| {
+        let first = &chain(table, key).last()?.record.info;
+        let is_delegated = key.record.info.delegated_by.is_some();
+        Some((first.kind, first.id.clone(), is_delegated))
+    };
+    let (own, keys) = (holder(parent), table.values().map(|key| &**key));
+    keys.filter(|key| wanted(key) && chain(table, key).nth(1).and_then(holder) == own)
+        .collect()
+}
+
 /// Returns the principal of a key, if every key in its chain is valid.
 pub(super) fn bearer(table: &Table, key: &Stored, now: Timestamp) -> Option<Principal> {
     let mut bearer = key.record.principal(key.revocation.clone());

@@ -12,7 +12,7 @@ use nexus_service_api::{Context, KeyService, NewKey, Principal, Rights};
 use serde::{Deserialize, Serialize};
 
 use super::People;
-use super::delegation::{chain, ended};
+use super::delegation::{ended, issued_by_holder};
 use super::record::{KEY_LOGIN, LOGIN_LINK};
 use super::sessions::{SESSION_NANOS, SESSIONS_MAX, is_session};
 use super::store::{ChangeLock, KeyStore, Stored};
@@ -170,23 +170,10 @@ async fn purge(
     name: &str,
 ) -> Result<()> {
     let (table, now) = (store.table.load_full(), store.parts.clock.now());
-    let holder = |key: &Stored| {
-        let first = &chain(&table, key).last()?.record.info;
-        Some((
-            first.kind,
-            first.id.clone(),
-            key.record.info.delegated_by.is_some(),
-        ))
-    };
-    let (own, mut valid, mut stale) = (holder(parent), Vec::new(), Vec::new());
-    for key in table.values().filter(|key| key.record.is_marked(name)) {
-        if chain(&table, key).nth(1).and_then(holder) == own {
-            match ended(&table, key, now) {
-                Some(_) => stale.push(key),
-                None => valid.push(key),
-            }
-        }
-    }
+    let issued = issued_by_holder(&table, parent, |key| key.record.is_marked(name));
+    let (mut stale, mut valid): (Vec<_>, Vec<_>) = issued
+        .into_iter()
+        .partition(|key| ended(&table, key, now).is_some());
     valid.sort_by_key(|key| key.record.info.created);
     valid.truncate(valid.len().saturating_sub(SESSIONS_MAX - 1));
     stale.append(&mut valid);

@@ -13,7 +13,7 @@ use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, CreatedKey, KeyInfo, NewKey, Principal};
 
-use super::delegation::{chain, ended};
+use super::delegation::{ended, issued_by_holder};
 use super::secret::{Secret, is_key_id, with_zone};
 use super::store::{KeyStore, Stored};
 use super::{BEARER, People};
@@ -147,20 +147,8 @@ fn check_parent(store: &KeyStore, who: &Principal) -> Result<()> {
              create`, and use it",
         )
     })?;
-    let holder = |key: &Stored| {
-        let first = &chain(&table, key).last()?.record.info;
-        Some((
-            first.kind,
-            first.id.clone(),
-            key.record.info.delegated_by.is_some(),
-        ))
-    };
-    let own = holder(own);
-    let valid = table
-        .values()
-        .filter(|key| key.record.is_for_s3() && ended(&table, key, now).is_none())
-        .filter(|key| chain(&table, key).nth(1).and_then(holder) == own);
-    if valid.count() >= CREDENTIALS_MAX {
+    let is_valid = |key: &Stored| key.record.is_for_s3() && ended(&table, key, now).is_none();
+    if issued_by_holder(&table, own, is_valid).len() >= CREDENTIALS_MAX {
         return Err(Error::limit(
             "you have too many S3 credentials; see `nexus s3 list`, and revoke some with `nexus keys revoke`",
         )
