@@ -34,20 +34,17 @@ impl FromStr for Fence {
 
     /// Parses `TOKEN RESOURCE`.
     fn from_str(text: &str) -> Result<Self> {
-        let parts = text.split_once(' ').filter(|(_, rest)| !rest.is_empty());
-        let fence = parts.and_then(|(token, resource)| {
-            Some(Self {
-                token: token.parse().ok()?,
-                resource: resource.into(),
-            })
-        });
-        fence.ok_or_else(|| {
+        let fence = text.parse::<nexus_api::Fence>().map_err(|_| {
             let shown: String = text.chars().take(100).collect();
             Error::invalid(
                 "invalid fence; expected a lease token and the locked resource, like \
                  `4711 /docs/a.txt` or `4711 name:deploy`",
             )
             .with("given", shown.escape_debug())
+        })?;
+        Ok(Self {
+            token: fence.token,
+            resource: fence.resource.into(),
         })
     }
 }
