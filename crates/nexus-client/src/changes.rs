@@ -20,7 +20,8 @@ use crate::error::from_status_of_change;
 use crate::options::{EditOptions, RemoveOptions, SetAttributes};
 use crate::replay::Replay;
 
-/// The maximum number of bytes in one message of a streamed write.
+/// The maximum number of bytes in one message of a streamed write or import. It is well below the
+/// largest message that the node accepts.
 const PIECE_BYTES_MAX: usize = 256 << 10;
 
 #[compile_once]
@@ -360,7 +361,7 @@ fn write_parts(
 }
 
 /// Splits a buffer into chunks that each fit in one message.
-fn pieces(mut piece: Bytes) -> impl Stream<Item = Bytes> + Send {
+pub(crate) fn pieces(mut piece: Bytes) -> impl Stream<Item = Bytes> + Send {
     stream::iter(std::iter::from_fn(move || {
         let length = piece.len().min(PIECE_BYTES_MAX);
         (length > 0).then(|| piece.split_to(length))

@@ -9,11 +9,9 @@ use nexus_proto::v1::ImportRequest;
 use nexus_proto::v1::import_request::Part;
 use tokio::sync::mpsc;
 
+use crate::changes::pieces;
 use crate::connection::Client;
 use crate::error::{check_decoded, from_status_of_change};
-
-/// The chunk size, which is well below the largest message that the node accepts.
-const PIECE_BYTES_MAX: usize = 256 << 10;
 
 impl Client {
     /// Restores a zone from its archive, or checks that it could be restored. The other zones are not touched.
@@ -31,7 +29,7 @@ impl Client {
                 let _ = failed.try_send(error);
                 Bytes::new()
             });
-            stream::iter(cut(piece).map(Part::Data))
+            pieces(piece).map(Part::Data)
         });
         let parts = stream::iter([Part::Begin(ask.into_message())]).chain(data);
         let requests = parts.map(|part| ImportRequest { part: Some(part) }).boxed();
@@ -45,11 +43,4 @@ impl Client {
             }
         }
     }
-}
-
-fn cut(mut piece: Bytes) -> impl Iterator<Item = Bytes> {
-    std::iter::from_fn(move || {
-        let length = piece.len().min(PIECE_BYTES_MAX);
-        (length > 0).then(|| piece.split_to(length))
-    })
 }
