@@ -1,14 +1,17 @@
 //! The parts that all transfers share: the summary, the size threshold and the choice of revision.
 
-use nexus_client::{At, Client, Result};
+use nexus_client::{At, Client, Error, ListOptions, Result};
 use serde_json::{Value, json};
 
+use super::progress::Progress;
 use crate::format;
 use crate::location::if_found;
 use crate::mounts;
 
 /// A file of up to this size is sent in one piece. A larger file is streamed.
 pub(super) const SMALL_BYTES_MAX: u64 = 1 << 20;
+/// The number of entries that one request lists.
+const PAGE: u32 = 1000;
 
 /// The totals of a transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -87,6 +90,37 @@ pub(super) async fn pin(client: &Client, path: &str, at: At) -> Result<At> {
     } else {
         Ok(at)
     }
+}
+
+/// Returns the progress bar for reading a tree. The tree is measured only if `watch` is set.
+pub(super) async fn progress_of(
+    client: &Client,
+    path: &str,
+    at: &At,
+    watch: bool,
+) -> Result<Progress> {
+    let bytes = match watch {
+        true => client.usage(path, at.clone()).await?.bytes,
+        false => 0,
+    };
+    Ok(Progress::bar(watch, bytes))
+}
+
+/// Returns the options that list everything below a directory, with attributes.
+pub(super) fn whole_tree(at: At) -> ListOptions {
+    ListOptions {
+        at,
+        recursive: true,
+        details: true,
+        limit: PAGE,
+        cursor: None,
+    }
+}
+
+pub(super) fn no_attributes() -> Error {
+    Error::unsupported(
+        "the node's listing has no file attributes; use a client of the same version as the node",
+    )
 }
 
 /// Returns whether `directory` is the parent of `path`. Both are relative to the same top.

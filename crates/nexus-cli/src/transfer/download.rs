@@ -6,13 +6,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use futures::TryStreamExt;
-use nexus_client::{
-    At, ByteStream, Client, DirEntry, Error, FileKind, ListOptions, ReadOptions, Result, Stat,
-};
+use nexus_client::{At, ByteStream, Client, DirEntry, Error, FileKind, ReadOptions, Result, Stat};
 use tempfile::NamedTempFile;
 use tokio::io::AsyncWriteExt;
 
-use super::common::{Summary, holds, pin};
+use super::common::{Summary, holds, no_attributes, pin, progress_of, whole_tree};
 use super::disk::cannot_write;
 use super::progress::Progress;
 use super::tasks::{Tasks, blocking};
@@ -28,8 +26,6 @@ use place::{Links, is_there, make_directory, open_directory, remove_existing, se
 const IN_FLIGHT: usize = 32;
 /// The maximum number of deferred hard links and directory attributes.
 const LEFT_MAX: usize = 4096;
-/// The number of entries that one request lists.
-const PAGE: u32 = 1000;
 
 /// The options of a download.
 pub(crate) struct Download {
@@ -54,24 +50,13 @@ pub(crate) async fn download(client: Client, options: Download) -> Result<Summar
                 .with("path", &options.from),
         );
     }
-    let bytes = match options.watch {
-        true => client.usage(&options.from, at.clone()).await?.bytes,
-        false => 0,
-    };
-    let progress = Progress::bar(options.watch, bytes);
+    let progress = progress_of(&client, &options.from, &at, options.watch).await?;
     let mut writer = DiskWriter::new(client.clone(), at.clone(), options.to, progress.clone());
     if !top.is_dir() {
         writer.file(options.from, "", top).await?;
     } else {
         writer.directory("", top)?;
-        let list = ListOptions {
-            at,
-            recursive: true,
-            details: true,
-            limit: PAGE,
-            cursor: None,
-        };
-        let mut entries = client.list_all(&options.from, list);
+        let mut entries = client.list_all(&options.from, whole_tree(at));
         while let Some(entry) = entries.try_next().await? {
             writer.entry(entry, &options.from).await?;
         }
@@ -118,12 +103,7 @@ impl DiskWriter {
         // The node guarantees valid paths, but the safety of the local disk must not depend on
         // that.
         check_path(&relative)?;
-        let stat = entry.stat.ok_or_else(|| {
-            Error::unsupported(
-                "the node's listing has no file attributes; use a client of the same version \
-                 as the node",
-            )
-        })?;
+        let stat = entry.stat.ok_or_else(no_attributes)?;
         self.close_directories_for(&relative).await?;
         if self.open.is_empty() {
             return Err(

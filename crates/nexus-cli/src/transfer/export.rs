@@ -5,9 +5,9 @@ use std::io::Write;
 
 use bytes::Bytes;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
-use nexus_client::{At, Client, DirEntry, Error, FileKind, ListOptions, ReadOptions, Result, Stat};
+use nexus_client::{At, Client, DirEntry, FileKind, ReadOptions, Result, Stat};
 
-use super::common::{SMALL_BYTES_MAX, pin};
+use super::common::{SMALL_BYTES_MAX, no_attributes, pin, progress_of, whole_tree};
 use super::progress::Progress;
 use crate::archive::{Entry, EntryKind, Total, Writer};
 use crate::etag::hasher_like;
@@ -15,8 +15,6 @@ use crate::location::below;
 
 /// The number of entries whose content and metadata are prefetched.
 const AHEAD: usize = 32;
-/// The number of entries that one request lists.
-const PAGE: u32 = 1000;
 
 /// The options of an export.
 pub(crate) struct Export {
@@ -35,11 +33,7 @@ pub(crate) async fn export<W: Write>(
     out: W,
 ) -> Result<(W, Total)> {
     let at = pin(&client, &options.from, options.at).await?;
-    let bytes = match options.watch {
-        true => client.usage(&options.from, at.clone()).await?.bytes,
-        false => 0,
-    };
-    let progress = Progress::bar(options.watch, bytes);
+    let progress = progress_of(&client, &options.from, &at, options.watch).await?;
     let mut writer = Writer::new(out)?;
     let listed = entries(&client, options.from.clone(), at.clone()).await?;
     let mut first_names = HashMap::new();
@@ -82,15 +76,8 @@ async fn entries(
         name,
         stat,
     };
-    let list = ListOptions {
-        at,
-        recursive: true,
-        details: true,
-        limit: PAGE,
-        cursor: None,
-    };
     let below_top = match is_directory {
-        true => client.list_all(&from, list),
+        true => client.list_all(&from, whole_tree(at)),
         false => stream::empty().boxed(),
     };
     let named = below_top.map(move |entry| named(entry?, &from));
@@ -98,12 +85,7 @@ async fn entries(
 }
 
 fn named(entry: DirEntry, from: &str) -> Result<Named> {
-    let stat = entry.stat.ok_or_else(|| {
-        Error::unsupported(
-            "the node's listing has no file attributes; use a client of the same version as \
-             the node",
-        )
-    })?;
+    let stat = entry.stat.ok_or_else(no_attributes)?;
     Ok(Named {
         name: below(&entry.path, from)?.to_owned(),
         path: entry.path,
