@@ -55,6 +55,19 @@ impl From<DurabilityArgument> for nexus_client::Durability {
     }
 }
 
+/// The options of the commands that undo changes or restore an earlier state.
+#[derive(Args, Debug)]
+pub(crate) struct RevertArguments {
+    /// Give files their earlier modification times; build tools may then miss the change
+    #[arg(long)]
+    pub(crate) restore_times: bool,
+    /// Show what would change, without changing anything
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) durability: DurabilityArgument,
+}
+
 /// Parses permission bits in octal.
 pub(crate) fn mode(text: &str) -> Result<u32, String> {
     let bits = u32::from_str_radix(text, 8)

@@ -12,7 +12,7 @@ use crate::format::shell_word;
 use crate::location::RemotePath;
 use crate::mounts::note_left_out;
 use crate::points;
-use crate::shared_args::DurabilityArgument;
+use crate::shared_args::RevertArguments;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -42,14 +42,8 @@ pub struct Restore {
     /// Restore only this path inside the directory; may be given more than once
     #[arg(long = "path", value_name = "PATH")]
     paths: Vec<String>,
-    /// Give files their earlier modification times; build tools may then miss the change
-    #[arg(long)]
-    restore_times: bool,
-    /// Show what would change, without changing anything
-    #[arg(long)]
-    dry_run: bool,
     #[command(flatten)]
-    durability: DurabilityArgument,
+    how: RevertArguments,
 }
 
 impl Restore {
@@ -75,9 +69,9 @@ impl Restore {
             at,
             only_deleted: self.deleted,
             paths: self.paths,
-            restore_times: self.restore_times,
-            dry_run: self.dry_run,
-            durability: self.durability.into(),
+            restore_times: self.how.restore_times,
+            dry_run: self.how.dry_run,
+            durability: self.how.durability.into(),
         });
         send(app, request, &again).await
     }

@@ -9,7 +9,7 @@ use crate::commands::diff::Diff;
 use crate::commands::{restore, undo};
 use crate::format;
 use crate::location::RemotePath;
-use crate::shared_args::DurabilityArgument;
+use crate::shared_args::RevertArguments;
 use crate::style::{Paint, Style};
 
 #[derive(Args, Debug)]
@@ -119,14 +119,8 @@ struct Restore {
     name: String,
     /// Restore only these paths, which are absolute or relative to the snapshot's directory
     paths: Vec<String>,
-    /// Give files their earlier modification times; build tools may then miss the change
-    #[arg(long)]
-    restore_times: bool,
-    /// Show what would change, without changing anything
-    #[arg(long)]
-    dry_run: bool,
     #[command(flatten)]
-    durability: DurabilityArgument,
+    how: RevertArguments,
 }
 
 #[derive(Args, Debug)]
@@ -221,9 +215,9 @@ impl Restore {
             path: snapshot.path,
             at,
             paths: self.paths,
-            restore_times: self.restore_times,
-            dry_run: self.dry_run,
-            durability: self.durability.into(),
+            restore_times: self.how.restore_times,
+            dry_run: self.how.dry_run,
+            durability: self.how.durability.into(),
         });
         restore::send(app, request, undo::job::REPEAT).await
     }

@@ -12,7 +12,7 @@ use crate::app::App;
 use crate::location::RemotePath;
 use crate::points;
 use crate::report::note;
-use crate::shared_args::DurabilityArgument;
+use crate::shared_args::RevertArguments;
 use show::Asked;
 
 #[derive(Args, Debug)]
@@ -100,14 +100,8 @@ pub struct Undo {
     /// than once, and for a directory each path inside it must be named too
     #[arg(long, value_name = "PATH")]
     discard: Vec<RemotePath>,
-    /// Give files their earlier modification times; build tools may then miss the change
-    #[arg(long)]
-    restore_times: bool,
-    /// Show what would change, without changing anything
-    #[arg(long)]
-    dry_run: bool,
     #[command(flatten)]
-    durability: DurabilityArgument,
+    how: RevertArguments,
 }
 
 impl Undo {
@@ -137,7 +131,7 @@ impl Undo {
                 .await?;
         }
         match client.call(request.clone()).await {
-            Err(error) if error.kind() == Kind::Conflict && !self.dry_run => {
+            Err(error) if error.kind() == Kind::Conflict && !self.how.dry_run => {
                 request.dry_run = true;
                 let told = client.call(request).await?;
                 let told = job::follow(app, told, &again).await?;
@@ -166,14 +160,14 @@ impl Undo {
         let until = until.map(|text| points::at(text, app.now));
         let text = |path: &RemotePath| path.as_str().to_owned();
         let mut request = ask!(UndoRequest {
-            dry_run: self.dry_run,
-            restore_times: self.restore_times,
+            dry_run: self.how.dry_run,
+            restore_times: self.how.restore_times,
             allow_job: true,
             on_conflict: self.on_conflict,
             path_prefix: self.path.as_ref().map(text),
             paths: self.only.iter().map(text).collect(),
             discard: self.discard.iter().map(text).collect(),
-            durability: self.durability.into(),
+            durability: self.how.durability.into(),
         });
         match (self.revision, self.to) {
             (Some(from), Some(to)) => (request.from, request.to) = (Some(from.0), Some(to.0)),
