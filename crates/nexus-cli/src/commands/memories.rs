@@ -158,18 +158,8 @@ Examples:
 pub struct RecallCommand {
     /// A question or some keywords
     words: Vec<String>,
-    /// Only this scope: agent, user, zone or global; `all` includes other agents and users
-    #[arg(long, value_parser = named::<MemoryScope>)]
-    scope: Option<MemoryScope>,
-    /// Only memories below this directory
-    #[arg(long = "in", value_name = "DIRECTORY")]
-    directory: Option<RemotePath>,
-    /// Only memories of this kind
-    #[arg(long)]
-    kind: Option<String>,
-    /// Only memories with this tag; may be given more than once
-    #[arg(long = "tag", value_name = "TAG")]
-    tags: Vec<String>,
+    #[command(flatten)]
+    filter: MemoryFilter,
     /// Only memories about this entity
     #[arg(long, value_name = "NAME")]
     entity: Option<String>,
@@ -192,23 +182,44 @@ pub struct RecallCommand {
     wait: WaitArgument,
 }
 
+#[derive(Args, Debug)]
+struct MemoryFilter {
+    /// Only this scope: agent, user, zone or global; `all` includes other agents and users
+    #[arg(long, value_parser = named::<MemoryScope>)]
+    scope: Option<MemoryScope>,
+    /// Only memories below this directory
+    #[arg(long = "in", value_name = "DIRECTORY")]
+    directory: Option<RemotePath>,
+    /// Only memories of this kind
+    #[arg(long)]
+    kind: Option<String>,
+    /// Only memories with this tag; may be given more than once
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
+}
+
+impl MemoryFilter {
+    fn request(self, pending: bool, wait: WaitArgument) -> Recall {
+        ask!(Recall {
+            scope: self.scope.unwrap_or_default(),
+            directory: text_of(self.directory),
+            state: selected_state(pending),
+            wait_ms: wait.milliseconds(),
+            ..self.{kind, tags}
+        })
+    }
+}
+
 impl RecallCommand {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let at = self
             .at
             .map(|when| points::past_moment(&when, app.now))
             .transpose()?;
-        let state = selected_state(self.pending);
-        let recall = ask!(Recall {
-            query: Some(self.words.join(" ")),
-            scope: self.scope.unwrap_or_default(),
-            directory: text_of(self.directory),
-            state,
-            at,
-            mode: self.by,
-            wait_ms: self.wait.milliseconds(),
-            ..self.{kind, tags, entity, limit, tokens}
-        });
+        let mut recall = self.filter.request(self.pending, self.wait);
+        recall.query = Some(self.words.join(" "));
+        (recall.at, recall.mode, recall.entity) = (at, self.by, self.entity);
+        (recall.limit, recall.tokens) = (self.limit, self.tokens);
         let found = app.client().await?.call(recall).await?;
         report::warn_all(&found.missing);
         if found.left_out > 0 {
@@ -288,18 +299,8 @@ struct Paths {
 
 #[derive(Args, Debug)]
 struct List {
-    /// Only this scope: agent, user, zone or global; `all` includes other agents and users
-    #[arg(long, value_parser = named::<MemoryScope>)]
-    scope: Option<MemoryScope>,
-    /// Only memories below this directory
-    #[arg(long = "in", value_name = "DIRECTORY")]
-    directory: Option<RemotePath>,
-    /// Only memories of this kind
-    #[arg(long)]
-    kind: Option<String>,
-    /// Only memories with this tag; may be given more than once
-    #[arg(long = "tag", value_name = "TAG")]
-    tags: Vec<String>,
+    #[command(flatten)]
+    filter: MemoryFilter,
     /// List the memories that wait for approval instead of the active ones
     #[arg(long)]
     pending: bool,
@@ -313,16 +314,8 @@ struct List {
 impl List {
     async fn run(self, app: &mut App) -> Result<()> {
         let limit = self.limit;
-        let state = selected_state(self.pending);
-        let recall = ask!(Recall {
-            scope: self.scope.unwrap_or_default(),
-            directory: text_of(self.directory),
-            state,
-            limit: Some(limit),
-            tokens: Some(Recall::TOKENS_MAX),
-            wait_ms: self.wait.milliseconds(),
-            ..self.{kind, tags}
-        });
+        let mut recall = self.filter.request(self.pending, self.wait);
+        (recall.limit, recall.tokens) = (Some(limit), Some(Recall::TOKENS_MAX));
         let found = app.client().await?.call(recall).await?;
         report::warn_all(&found.missing);
         if found.left_out > 0 || found.memories.len() >= limit {
