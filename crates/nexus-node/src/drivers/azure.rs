@@ -8,16 +8,27 @@ use nexus_kernel::{Error, Result};
 use nexus_store_api::ExternalStore;
 use nexus_store_api::address::{Address, credential_value};
 
-pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<AzureStore> {
+use crate::{Opener, Registry};
+
+pub(super) fn register(drivers: &mut Registry) -> Result<()> {
+    drivers.bucket("az", open)?;
+    drivers.attached_store(Opener {
+        scheme: "az",
+        check: |uri| config(uri).map(drop),
+        open: |uri, writable, access| Box::pin(open_container(uri, writable, access.secret)),
+    })
+}
+
+async fn open(uri: StoreUri, writable: bool) -> Result<AzureStore> {
     let store = match writable {
-        true => AzureStore::open(config(uri)?).await,
-        false => AzureStore::open_to_read(config(uri)?).await,
+        true => AzureStore::open(config(&uri)?).await,
+        false => AzureStore::open_to_read(config(&uri)?).await,
     };
     store.map_err(|error| error.with("store", uri))
 }
 
 /// Opens a container as an attached store, whose files keep their native layout.
-pub(super) async fn open_container(
+async fn open_container(
     uri: StoreUri,
     writable: bool,
     lent: Option<String>,
@@ -47,7 +58,7 @@ fn variable(name: &str) -> Option<String> {
 
 /// Parses a URI of the form `az://ACCOUNT/CONTAINER/PREFIX`. Credentials come from the variables
 /// that the Azure CLI reads, or otherwise from an Azure identity.
-pub(super) fn config(uri: &StoreUri) -> Result<AzureConfig> {
+fn config(uri: &StoreUri) -> Result<AzureConfig> {
     let mut address = Address::new(uri)?;
     let place = address.prefix.clone();
     let (container, prefix) = place.split_once('/').unwrap_or((&place, ""));

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use nexus_config::stores::POSTGRES;
 use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
-use nexus_host::Opener;
 use nexus_kernel::Result;
 use nexus_store_api::catalog::Support;
 
@@ -32,56 +31,6 @@ macro_rules! feature {
     };
 }
 
-/// The kinds of external store that can be attached. Their files keep their native layout.
-const ATTACHED: &[Opener] = &[
-    #[cfg(feature = "driver-folder")]
-    Opener {
-        scheme: "file",
-        check: |_| Ok(()),
-        open: |uri, _, _| Box::pin(super::folder::open_folder(uri)),
-    },
-    #[cfg(feature = "driver-s3")]
-    Opener {
-        scheme: "s3",
-        check: |uri| super::s3::config(uri).map(drop),
-        open: |uri, writable, access| {
-            Box::pin(super::s3::open_bucket(uri, writable, access.secret))
-        },
-    },
-    #[cfg(feature = "driver-gcs")]
-    Opener {
-        scheme: "gs",
-        check: |uri| super::gcs::config(uri).map(drop),
-        open: |uri, writable, access| {
-            Box::pin(super::gcs::open_bucket(uri, writable, access.secret))
-        },
-    },
-    #[cfg(feature = "driver-gdrive")]
-    Opener {
-        scheme: "gdrive",
-        check: |uri| super::gdrive::config(uri).map(drop),
-        open: |uri, _, access| Box::pin(super::gdrive::open(uri, access)),
-    },
-    #[cfg(feature = "driver-azure")]
-    Opener {
-        scheme: "az",
-        check: |uri| super::azure::config(uri).map(drop),
-        open: |uri, writable, access| {
-            Box::pin(super::azure::open_container(uri, writable, access.secret))
-        },
-    },
-    #[cfg(feature = "driver-opendal")]
-    super::opendal::opener("onedrive"),
-    #[cfg(feature = "driver-opendal")]
-    super::opendal::opener("dropbox"),
-    #[cfg(feature = "driver-opendal")]
-    super::opendal::opener("webdav"),
-    #[cfg(feature = "driver-opendal")]
-    super::opendal::opener("webdavs"),
-    #[cfg(feature = "driver-opendal")]
-    super::opendal::opener("sftp"),
-];
-
 pub(super) fn registry() -> Result<Registry> {
     let mut registry = Registry::default();
     register(&mut registry)?;
@@ -108,18 +57,18 @@ fn register(drivers: &mut Registry) -> Result<()> {
     drivers.object_store("local", |at| {
         nexus_backends::local_objects::open(at).map(|it| (it.clone() as _, Some(it as _)))
     })?;
+    #[cfg(feature = "driver-folder")]
+    super::folder::register(drivers)?;
     #[cfg(feature = "driver-s3")]
-    drivers.bucket("s3", |uri, writable| async move {
-        super::s3::open(&uri, writable).await
-    })?;
-    #[cfg(feature = "driver-azure")]
-    drivers.bucket("az", |uri, writable| async move {
-        super::azure::open(&uri, writable).await
-    })?;
+    super::s3::register(drivers)?;
     #[cfg(feature = "driver-gcs")]
-    drivers.bucket("gs", |uri, writable| async move {
-        super::gcs::open(&uri, writable).await
-    })?;
+    super::gcs::register(drivers)?;
+    #[cfg(feature = "driver-gdrive")]
+    super::gdrive::register(drivers)?;
+    #[cfg(feature = "driver-azure")]
+    super::azure::register(drivers)?;
+    #[cfg(feature = "driver-opendal")]
+    super::opendal::register(drivers)?;
     #[cfg(feature = "driver-sqlite")]
     super::sql::register(drivers)?;
     #[cfg(feature = "driver-postgres")]
@@ -141,33 +90,26 @@ fn register(drivers: &mut Registry) -> Result<()> {
     for scheme in REDIS {
         drivers.cache_store(scheme, |at| Box::pin(super::redis::open(at.uri)))?;
     }
-    ATTACHED
-        .iter()
-        .try_for_each(|it| drivers.attached_store(*it))
+    Ok(())
 }
 
 /// Names the feature of each driver that this build lacks. Zones in PostgreSQL are not opened one by one, so they
 /// have no driver here either.
 fn reserve(registry: &mut Registry) {
     let drivers = registry.edit();
+    let (rows, objects) = (&mut drivers.metastores, &mut drivers.objects);
     drivers.records.reserve(&["none"], Support::Built);
-    drivers
-        .metastores
-        .reserve(&["redb"], feature!("driver-redb"));
-    drivers
-        .objects
-        .reserve(&["local"], feature!("driver-local"));
-    drivers.objects.reserve(&["s3"], feature!("driver-s3"));
-    drivers.objects.reserve(&["az"], feature!("driver-azure"));
-    drivers.objects.reserve(&["gs"], feature!("driver-gcs"));
-    drivers
-        .objects
-        .reserve(POSTGRES, feature!("driver-postgres"));
+    rows.reserve(&["redb"], feature!("driver-redb"));
+    objects.reserve(&["local"], feature!("driver-local"));
+    objects.reserve(&["s3"], feature!("driver-s3"));
+    objects.reserve(&["az"], feature!("driver-azure"));
+    objects.reserve(&["gs"], feature!("driver-gcs"));
+    objects.reserve(POSTGRES, feature!("driver-postgres"));
     for (schemes, support) in [
         (&["sqlite"][..], feature!("driver-sqlite")),
         (POSTGRES, feature!("driver-postgres")),
     ] {
-        drivers.metastores.reserve(schemes, support);
+        rows.reserve(schemes, support);
         drivers.records.reserve(schemes, support);
         drivers.caches.reserve(schemes, support);
     }

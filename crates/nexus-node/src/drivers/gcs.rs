@@ -8,16 +8,27 @@ use nexus_kernel::Result;
 use nexus_store_api::ExternalStore;
 use nexus_store_api::address::Address;
 
-pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<GcsStore> {
+use crate::{Opener, Registry};
+
+pub(super) fn register(drivers: &mut Registry) -> Result<()> {
+    drivers.bucket("gs", open)?;
+    drivers.attached_store(Opener {
+        scheme: "gs",
+        check: |uri| config(uri).map(drop),
+        open: |uri, writable, access| Box::pin(open_bucket(uri, writable, access.secret)),
+    })
+}
+
+async fn open(uri: StoreUri, writable: bool) -> Result<GcsStore> {
     let store = match writable {
-        true => GcsStore::open(config(uri)?).await,
-        false => GcsStore::open_to_read(config(uri)?).await,
+        true => GcsStore::open(config(&uri)?).await,
+        false => GcsStore::open_to_read(config(&uri)?).await,
     };
     store.map_err(|error| error.with("store", uri))
 }
 
 /// Opens a bucket as an attached store, whose files keep their native layout.
-pub(super) async fn open_bucket(
+async fn open_bucket(
     uri: StoreUri,
     writable: bool,
     lent: Option<String>,
@@ -34,7 +45,7 @@ pub(super) async fn open_bucket(
 }
 
 /// Parses a `gs://` URI. Credentials come from the file that the environment names.
-pub(super) fn config(uri: &StoreUri) -> Result<GcsConfig> {
+fn config(uri: &StoreUri) -> Result<GcsConfig> {
     let mut address = Address::new(uri)?;
     let mut config = GcsConfig::new(&*address.bucket).prefix(&*address.prefix);
     if let Some(endpoint) = address.option::<String>("endpoint")? {

@@ -9,7 +9,17 @@ use nexus_kernel::{Error, Result};
 use nexus_store_api::ExternalStore;
 use nexus_store_api::address::Address;
 
-pub(super) async fn open(uri: StoreUri, access: Access) -> Result<Arc<dyn ExternalStore>> {
+use crate::{Opener, Registry};
+
+pub(super) fn register(drivers: &mut Registry) -> Result<()> {
+    drivers.attached_store(Opener {
+        scheme: "gdrive",
+        check: |uri| config(uri).map(drop),
+        open: |uri, _, access| Box::pin(open(uri, access)),
+    })
+}
+
+async fn open(uri: StoreUri, access: Access) -> Result<Arc<dyn ExternalStore>> {
     let (config, tokens) = (config(&uri)?, access.account()?);
     Ok(Arc::new(
         DriveStore::open(config, access.http, tokens).await?,
@@ -17,7 +27,7 @@ pub(super) async fn open(uri: StoreUri, access: Access) -> Result<Arc<dyn Extern
 }
 
 /// Parses `gdrive://ID/PATH`.
-pub(super) fn config(uri: &StoreUri) -> Result<DriveConfig> {
+fn config(uri: &StoreUri) -> Result<DriveConfig> {
     let mut address = Address::new(uri)?;
     let mut config = DriveConfig::new(&address.bucket, &address.prefix)?;
     config.follows_all_shortcuts = match address.option::<String>("shortcuts")?.as_deref() {

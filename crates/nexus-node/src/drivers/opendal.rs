@@ -10,12 +10,15 @@ use nexus_service_api::SystemEntropy;
 use nexus_store_api::ExternalStore;
 use nexus_store_api::address::{Address, credential_value};
 
-pub(super) const fn opener(scheme: &'static str) -> Opener {
-    Opener {
-        scheme,
-        check: |uri| place(uri).map(drop),
-        open: |uri, _, access| Box::pin(open(uri, access)),
+pub(super) fn register(drivers: &mut crate::Registry) -> Result<()> {
+    for scheme in ["onedrive", "dropbox", "webdav", "webdavs", "sftp"] {
+        drivers.attached_store(Opener {
+            scheme,
+            check: |uri| place(uri).map(drop),
+            open: |uri, _, access| Box::pin(open(uri, access)),
+        })?;
     }
+    Ok(())
 }
 
 async fn open(uri: StoreUri, access: Access) -> Result<Arc<dyn ExternalStore>> {

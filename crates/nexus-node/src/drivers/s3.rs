@@ -9,8 +9,19 @@ use nexus_service_api::SystemEntropy;
 use nexus_store_api::ExternalStore;
 use nexus_store_api::address::{Address, credential_value};
 
+use crate::{Opener, Registry};
+
+pub(super) fn register(drivers: &mut Registry) -> Result<()> {
+    drivers.bucket("s3", open)?;
+    drivers.attached_store(Opener {
+        scheme: "s3",
+        check: |uri| config(uri).map(drop),
+        open: |uri, writable, access| Box::pin(open_bucket(uri, writable, access.secret)),
+    })
+}
+
 /// Opens a bucket as an attached store, whose files keep their native layout.
-pub(super) async fn open_bucket(
+async fn open_bucket(
     uri: StoreUri,
     writable: bool,
     lent: Option<String>,
@@ -32,8 +43,8 @@ pub(super) async fn open_bucket(
     Ok(Arc::new(bucket.map_err(|error| error.with("store", uri))?))
 }
 
-pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<S3Store> {
-    let (config, entropy) = (config(uri)?, Arc::new(SystemEntropy));
+async fn open(uri: StoreUri, writable: bool) -> Result<S3Store> {
+    let (config, entropy) = (config(&uri)?, Arc::new(SystemEntropy));
     let store = match writable {
         true => S3Store::open(config, entropy).await,
         false => S3Store::open_to_read(config, entropy).await,
@@ -42,7 +53,7 @@ pub(super) async fn open(uri: &StoreUri, writable: bool) -> Result<S3Store> {
 }
 
 /// Parses an `s3://` URI. Credentials come from the environment, a profile or a web identity.
-pub(super) fn config(uri: &StoreUri) -> Result<S3Config> {
+fn config(uri: &StoreUri) -> Result<S3Config> {
     let mut address = Address::new(uri)?;
     let mut config = S3Config::new(&*address.bucket).prefix(&*address.prefix);
     if let Some(region) = address.option::<String>("region")? {
