@@ -141,6 +141,27 @@ impl ServedZone {
 }
 
 impl Neighbours {
+    async fn enter(&self, name: &str, level: Option<ConsistencyLevel>) -> Result<Option<Site>> {
+        let root = self.zone.root().unwrap_or_else(|| self.zone.clone());
+        let open = match &self.zone.services.member {
+            Some(member) => member.bring(name).await?,
+            None if name != ROOT_ZONE => root.zones()?.1.enter(&root, name, level).await?,
+            None if root.app.zone_id == ROOT_ZONE => return root.site().map(Some),
+            None => return Err(stopping()),
+        };
+        open.map(|open| open.zone.clone().site_holding(Some(open), None))
+            .transpose()
+    }
+
+    async fn find(&self, name: &str, level: Option<ConsistencyLevel>) -> Result<Located> {
+        if let Some(member) = &self.zone.services.member {
+            let level = level.unwrap_or_else(ConsistencyLevel::now);
+            return member.locate(name, level).await;
+        }
+        let site = self.enter(name, level).await?;
+        Ok(site.map_or(Located::Missing, Located::Here))
+    }
+
     /// Returns the way to the leader of `zone`, if that is this zone and it spans sites.
     fn replicas_of(&self, zone: &str) -> Option<Arc<crate::Replicas>> {
         let is_shared = self.zone.services.federation.as_ref()?.is_shared();
@@ -160,50 +181,15 @@ impl Neighbours {
 #[async_trait]
 impl Node for Neighbours {
     async fn site(&self, name: &str) -> Result<Option<Site>> {
-        let open = match &self.zone.services.member {
-            Some(member) => member.bring(name).await?,
-            None if name == ROOT_ZONE => {
-                let root = self.zone.root().unwrap_or_else(|| self.zone.clone());
-                return match root.app.zone_id == ROOT_ZONE {
-                    true => root.site().map(Some),
-                    false => Err(stopping()),
-                };
-            }
-            None => {
-                let (root, zones) = self.zone.root().as_ref().unwrap_or(&self.zone).zones()?;
-                zones.enter(&root, name, None).await?
-            }
-        };
-        open.map(|open| open.zone.clone().site_holding(Some(open), None))
-            .transpose()
+        self.enter(name, None).await
     }
 
     async fn locate(&self, name: &str) -> Result<Located> {
-        match &self.zone.services.member {
-            Some(member) => member.locate(name, ConsistencyLevel::now()).await,
-            None => Ok(self
-                .site(name)
-                .await?
-                .map_or(Located::Missing, Located::Here)),
-        }
+        self.find(name, None).await
     }
 
     async fn locate_unconfirmed(&self, name: &str) -> Result<Located> {
-        let level = ConsistencyLevel::of_change();
-        match &self.zone.services.member {
-            Some(member) => member.locate(name, level).await,
-            None if name == ROOT_ZONE => self.locate(name).await,
-            None => {
-                let (root, zones) = self.zone.root().as_ref().unwrap_or(&self.zone).zones()?;
-                let Some(open) = zones.enter(&root, name, Some(level)).await? else {
-                    return Ok(Located::Missing);
-                };
-                open.zone
-                    .clone()
-                    .site_holding(Some(open), None)
-                    .map(Located::Here)
-            }
-        }
+        self.find(name, Some(ConsistencyLevel::of_change())).await
     }
 
     async fn call_unconfirmed(&self, zone: &str, message: Bytes) -> Result<Bytes> {

@@ -1,5 +1,4 @@
-//! The application layer shared by all protocols: the operation table, jobs, sandboxes, and the
-//! life cycle of zones.
+//! Executes the operations of the API for every protocol, each in its zone and on the node that leads it.
 //!
 //! This crate is internal to Nexus. Programs that embed a server use the types here through
 //! `nexus-server`.
