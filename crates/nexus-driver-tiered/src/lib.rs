@@ -19,7 +19,6 @@
 //! | `index.rs` | the index of which pack holds each blob |
 //! | `local_cache.rs` | names in the local cache, and eviction |
 //! | `scrubbing.rs` | replacement of every pack that still holds a deleted blob |
-//! | `completion.rs` | work that completes even if its caller is cancelled |
 //! | `sweeper.rs` | deletion of unused packs, and repacking of mostly unused ones |
 //!
 //! [`MovingStore`] (`moving.rs`) is independent of the rest. It presents two stores as one while
@@ -36,7 +35,6 @@
 #![deny(missing_docs)]
 
 mod backlog;
-mod completion;
 mod config;
 mod disk_cache;
 mod driver;

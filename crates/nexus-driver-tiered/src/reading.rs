@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{Blob, ByteStream, Kind, ObjectKey, Result};
+use nexus_store_api::RunToCompletion;
 
 use crate::backlog::Stored;
-use crate::completion::RunToCompletion;
 use crate::config::KEPT_BLOB_BYTES_MAX;
 use crate::driver::Core;
 use crate::error::{damaged, missing};

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{ByteStream, Durability, ObjectKey, PutMode, PutOptions, PutOutcome, Result};
+use nexus_store_api::RunToCompletion;
 use tokio::sync::oneshot;
 
 use crate::backlog::Stored;
-use crate::completion::RunToCompletion;
 use crate::config::Acknowledge;
 use crate::driver::Core;
 use crate::error::{backlog_full, not_uploaded, superseded};

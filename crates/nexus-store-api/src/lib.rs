@@ -20,6 +20,7 @@ mod buckets;
 mod cache;
 #[doc(hidden)]
 pub mod catalog;
+mod completion;
 mod derived;
 mod external;
 #[doc(hidden)]
@@ -41,6 +42,8 @@ pub use buckets::{check_blob_prefix, folder_prefix, is_loopback, list_blobs};
 pub use cache::{
     CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, MessageStream, cache_fits, lifetime_ms,
 };
+#[doc(hidden)]
+pub use completion::RunToCompletion;
 pub use derived::{DerivedStore, EmbeddedContent, NearestQuery, Neighbour};
 #[doc(hidden)]
 pub use external::first_in_folder;

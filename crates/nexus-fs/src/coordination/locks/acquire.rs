@@ -7,8 +7,9 @@ use nexus_api::time::nanos;
 use nexus_kernel::{Durability, Error, Guard, Op, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
+use nexus_store_api::RunToCompletion;
 
-use super::cancellation::{QueuePlace, RowGuard, RunToCompletion};
+use super::cancellation::{QueuePlace, RowGuard};
 use super::judge::{Claim, Verdict, check_permits, expired, judge, live};
 use super::resource::{Target, lock_target, permit_lock};
 use super::rows::{LockRecord, LockRows, Row, lease_key, place_key};

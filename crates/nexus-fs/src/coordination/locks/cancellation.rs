@@ -1,49 +1,14 @@
 //! Cancellation safety for locks. If a caller is cancelled, its commit in flight runs to
 //! completion, and the lease or queue entry that it created is then removed.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use nexus_kernel::{Durability, Guard, Op};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 use crate::shared::Shared;
-
-/// A future that continues in the background if it is dropped. Its result is then discarded.
-pub(super) struct RunToCompletion<T: Send + 'static>(Option<BoxFuture<'static, T>>);
-
-impl<T: Send + 'static> RunToCompletion<T> {
-    pub(super) fn new(work: impl Future<Output = T> + Send + 'static) -> Self {
-        Self(Some(work.boxed()))
-    }
-}
-
-impl<T: Send + 'static> Future for RunToCompletion<T> {
-    type Output = T;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
-        let work = self.0.as_mut().expect("not polled after its end");
-        let done = work.poll_unpin(cx);
-        if done.is_ready() {
-            self.0 = None;
-        }
-        done
-    }
-}
-
-impl<T: Send + 'static> Drop for RunToCompletion<T> {
-    fn drop(&mut self) {
-        // Without a runtime the process is about to end.
-        if let (Some(work), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
-            runtime.spawn(async move { drop(work.await) });
-        }
-    }
-}
 
 /// A guard for a lock's row: a lease that its holder has not received yet, or a queue entry.
 /// Dropping the guard removes the row. If the removal fails, the row expires eventually.

@@ -7,12 +7,13 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 
-/// Polls the work in the caller's task, because spawning it would cost each put a switch to another
+/// Polls the work in the caller's task, because spawning it would cost a switch to another
 /// thread. The remaining work is spawned only if the caller drops this future.
-pub(crate) struct RunToCompletion<T: Send + 'static>(Option<BoxFuture<'static, T>>);
+pub struct RunToCompletion<T: Send + 'static>(Option<BoxFuture<'static, T>>);
 
 impl<T: Send + 'static> RunToCompletion<T> {
-    pub(crate) fn new(work: impl Future<Output = T> + Send + 'static) -> Self {
+    /// Wraps the work.
+    pub fn new(work: impl Future<Output = T> + Send + 'static) -> Self {
         Self(Some(work.boxed()))
     }
 }
