@@ -180,6 +180,7 @@ struct Bucket {
     rows: Arc<RedbMetastore>,
 }
 
+#[nexus_macros::forward(self.store)]
 #[async_trait]
 impl Managed for Bucket {
     fn metrics(&self) -> Vec<Metric> {
@@ -196,20 +197,8 @@ impl Managed for Bucket {
         }
     }
 
-    async fn check_owner(&self) -> Result<()> {
-        self.store.check_owner().await
-    }
-
-    async fn check_not_superseded(&self) -> Result<()> {
-        self.store.check_not_superseded().await
-    }
-
     fn is_bucket(&self) -> bool {
         true
-    }
-
-    async fn upload_all(&self) -> Result<()> {
-        self.store.upload_all().await
     }
 
     async fn close(self: Arc<Self>) -> Result<()> {
@@ -220,4 +209,8 @@ impl Managed for Bucket {
         let closed = closed.and(Managed::close(rows).await);
         closed.and(Managed::close(near).await)
     }
+
+    async fn check_owner(&self) -> Result<()>;
+    async fn check_not_superseded(&self) -> Result<()>;
+    async fn upload_all(&self) -> Result<()>;
 }

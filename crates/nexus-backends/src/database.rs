@@ -121,17 +121,10 @@ pub fn records(uri: &StoreUri) -> Result<Arc<dyn SharedRecords>> {
     Ok(Arc::new(Records(database)))
 }
 
+#[nexus_macros::forward(self.0)]
 #[async_trait]
 impl SharedRecords for Records {
-    fn identify(&self, root: Timestamp) {
-        self.0.identify(root);
-    }
-
-    fn zone(&self, id: &str) -> Arc<dyn RecordStore> {
-        self.0.zone(id)
-    }
-
-    async fn erase(&self, id: &str) -> Result<()> {
-        self.0.erase(id).await
-    }
+    fn identify(&self, root: Timestamp);
+    fn zone(&self, id: &str) -> Arc<dyn RecordStore>;
+    async fn erase(&self, id: &str) -> Result<()>;
 }

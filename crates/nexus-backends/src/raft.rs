@@ -171,16 +171,9 @@ impl nexus_host::Cluster for Raft {
     }
 }
 
+#[nexus_macros::forward(self.cluster)]
 #[async_trait]
 impl Replication for Raft {
-    fn id(&self) -> NodeId {
-        self.cluster.id()
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        self.cluster.leader()
-    }
-
     fn members(&self) -> Vec<Member> {
         let members = self.cluster.members().into_iter();
         members.map(|it| nexus_api::convert!(Member { ..it.{id, address, is_witness, is_joining, is_leaving} })).collect()
@@ -198,16 +191,8 @@ impl Replication for Raft {
         }
     }
 
-    fn is_placed(&self) -> bool {
-        self.cluster.is_placed()
-    }
-
     async fn begin_placement(&self) -> Result<Vec<NodeId>> {
         self.cluster.begin_placement(&self.root()?).await
-    }
-
-    fn note_lacking(&self, zones: usize, considered: Vec<NodeId>) {
-        self.cluster.note_lacking(zones, considered);
     }
 
     fn assign(&self, changes: &[(&str, Option<&Assignment>)]) {
@@ -245,6 +230,11 @@ impl Replication for Raft {
     async fn recover(&self, zone: &str, epoch: u64) -> Result<()> {
         self.cluster.recover_zone(zone, epoch).await
     }
+
+    fn id(&self) -> NodeId;
+    fn leader(&self) -> Option<NodeId>;
+    fn is_placed(&self) -> bool;
+    fn note_lacking(&self, zones: usize, considered: Vec<NodeId>);
 }
 
 #[async_trait]
@@ -270,19 +260,12 @@ impl Transport for Raft {
 
 struct RootTerm(Leadership);
 
+#[nexus_macros::forward(self.0)]
 #[async_trait]
 impl Term for RootTerm {
-    fn number(&self) -> u64 {
-        self.0.number()
-    }
-
-    async fn confirm(&self) -> Result<()> {
-        self.0.confirm().await
-    }
-
-    async fn ended(&self) {
-        self.0.ended().await;
-    }
+    fn number(&self) -> u64;
+    async fn confirm(&self) -> Result<()>;
+    async fn ended(&self);
 }
 
 #[async_trait]

@@ -283,6 +283,7 @@ impl Core {
     }
 }
 
+#[nexus_macros::forward(self.core)]
 #[async_trait]
 impl ObjectStore for TieredStore {
     fn capabilities(&self) -> Capabilities {
@@ -328,10 +329,6 @@ impl ObjectStore for TieredStore {
         }
     }
 
-    async fn delete(&self, key: &ObjectKey) -> Result<bool> {
-        self.core.delete(key).await
-    }
-
     async fn list(
         &self,
         prefix: &str,
@@ -363,11 +360,7 @@ impl ObjectStore for TieredStore {
         self.put(to, blob.body, options).await
     }
 
-    async fn scrub(&self) -> Result<Vec<String>> {
-        self.core.scrub().await
-    }
-
-    async fn sync(&self) -> Result<()> {
-        self.core.sync().await
-    }
+    async fn delete(&self, key: &ObjectKey) -> Result<bool>;
+    async fn scrub(&self) -> Result<Vec<String>>;
+    async fn sync(&self) -> Result<()>;
 }

@@ -193,6 +193,7 @@ fn directory(name: &str) -> Error {
         .with("name", name)
 }
 
+#[nexus_macros::forward(self.present)]
 #[async_trait]
 impl Volume for WithPast {
     fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
@@ -203,20 +204,8 @@ impl Volume for WithPast {
         })
     }
 
-    async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {
-        self.present.as_of(at).await
-    }
-
     fn is_past(&self) -> bool {
         false
-    }
-
-    async fn revision(&self) -> Result<Revision> {
-        self.present.revision().await
-    }
-
-    fn now(&self) -> Timestamp {
-        self.present.now()
     }
 
     async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
@@ -422,29 +411,15 @@ impl Volume for WithPast {
         }
     }
 
-    async fn sync(&self) -> Result<()> {
-        self.present.sync().await
-    }
-
-    fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {
-        self.present.changes(after)
-    }
-
-    fn is_own(&self, record: &Record) -> bool {
-        self.present.is_own(record)
-    }
-
-    fn shares_locks(&self) -> bool {
-        self.present.shares_locks()
-    }
-
-    fn changes_until(
-        &self,
-        after: Revision,
-        until: Revision,
-    ) -> BoxStream<'static, Result<Record>> {
-        self.present.changes_until(after, until)
-    }
+    async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>>;
+    async fn revision(&self) -> Result<Revision>;
+    fn now(&self) -> Timestamp;
+    async fn sync(&self) -> Result<()>;
+    fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>>;
+    fn is_own(&self, record: &Record) -> bool;
+    fn shares_locks(&self) -> bool;
+    fn changes_until(&self, after: Revision, until: Revision)
+    -> BoxStream<'static, Result<Record>>;
 }
 
 impl WithPast {
@@ -474,21 +449,14 @@ struct PastFile {
     file: Arc<dyn VolumeFile>,
 }
 
+#[nexus_macros::forward(self.file)]
 #[async_trait]
 impl PastContent for PastFile {
     fn ino(&self) -> Ino {
         self.ino
     }
 
-    fn version(&self) -> u64 {
-        self.file.version()
-    }
-
-    async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
-        self.file.read(offset, length).await
-    }
-
-    async fn backing(&self) -> Result<Option<File>> {
-        self.file.backing().await
-    }
+    fn version(&self) -> u64;
+    async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
+    async fn backing(&self) -> Result<Option<File>>;
 }

@@ -117,6 +117,7 @@ impl WithZones {
     }
 }
 
+#[nexus_macros::forward(self.home)]
 #[async_trait]
 impl Volume for WithZones {
     fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
@@ -138,18 +139,6 @@ impl Volume for WithZones {
             caller: None,
             table: Table::new(Arc::clone(&self.home), at),
         }))
-    }
-
-    fn is_past(&self) -> bool {
-        self.home.is_past()
-    }
-
-    async fn revision(&self) -> Result<Revision> {
-        self.home.revision().await
-    }
-
-    fn now(&self) -> Timestamp {
-        self.home.now()
     }
 
     async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
@@ -293,23 +282,12 @@ impl Volume for WithZones {
         failed.find(|error| !has_ended(error)).map_or(Ok(()), Err)
     }
 
-    fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {
-        self.home.changes(after)
-    }
-
-    fn is_own(&self, record: &Record) -> bool {
-        self.home.is_own(record)
-    }
-
-    fn shares_locks(&self) -> bool {
-        self.home.shares_locks()
-    }
-
-    fn changes_until(
-        &self,
-        after: Revision,
-        until: Revision,
-    ) -> BoxStream<'static, Result<Record>> {
-        self.home.changes_until(after, until)
-    }
+    fn is_past(&self) -> bool;
+    async fn revision(&self) -> Result<Revision>;
+    fn now(&self) -> Timestamp;
+    fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>>;
+    fn is_own(&self, record: &Record) -> bool;
+    fn shares_locks(&self) -> bool;
+    fn changes_until(&self, after: Revision, until: Revision)
+    -> BoxStream<'static, Result<Record>>;
 }

@@ -56,6 +56,7 @@ impl LocalVolume {
     }
 }
 
+#[nexus_macros::forward(self.session)]
 #[async_trait]
 impl Volume for LocalVolume {
     fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
@@ -83,20 +84,8 @@ impl Volume for LocalVolume {
         false
     }
 
-    async fn revision(&self) -> Result<Revision> {
-        self.session.revision().await
-    }
-
-    fn now(&self) -> Timestamp {
-        self.session.now()
-    }
-
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
         self.session.lookup(parent, name).await
-    }
-
-    async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        self.session.getattr(ino).await
     }
 
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
@@ -140,20 +129,8 @@ impl Volume for LocalVolume {
         }
     }
 
-    async fn parent_of(&self, ino: Ino) -> Result<Ino> {
-        self.session.parent_of(ino).await
-    }
-
     async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
         self.session.quotas_of_inode(ino).await
-    }
-
-    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
-        self.session.metadata_value(ino, key).await
-    }
-
-    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
-        self.session.metadata_keys(ino).await
     }
 
     async fn set_metadata_value(
@@ -221,6 +198,13 @@ impl Volume for LocalVolume {
             ..LogQuery::default()
         })
     }
+
+    async fn revision(&self) -> Result<Revision>;
+    fn now(&self) -> Timestamp;
+    async fn getattr(&self, ino: Ino) -> Result<Stat>;
+    async fn parent_of(&self, ino: Ino) -> Result<Ino>;
+    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes>;
+    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>>;
 }
 
 struct LocalFile {
@@ -279,20 +263,9 @@ impl Drop for Unflushed<'_> {
     }
 }
 
+#[nexus_macros::forward(self.handle)]
 #[async_trait]
 impl VolumeFile for LocalFile {
-    fn ino(&self) -> Ino {
-        self.handle.ino()
-    }
-
-    fn version(&self) -> u64 {
-        self.handle.version()
-    }
-
-    async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
-        self.handle.read(offset, length).await
-    }
-
     async fn backing(&self) -> Result<Option<File>> {
         Ok(None)
     }
@@ -322,10 +295,6 @@ impl VolumeFile for LocalFile {
         Ok(())
     }
 
-    async fn fsync(&self) -> Result<()> {
-        self.handle.fsync().await
-    }
-
     async fn lock(&self, lock: &FileLock) -> Result<Revision> {
         self.handle.lock(&self.locker, lock).await
     }
@@ -349,4 +318,9 @@ impl VolumeFile for LocalFile {
             file.handle.release().await
         }
     }
+
+    fn ino(&self) -> Ino;
+    fn version(&self) -> u64;
+    async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
+    async fn fsync(&self) -> Result<()>;
 }

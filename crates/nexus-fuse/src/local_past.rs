@@ -22,6 +22,7 @@ impl LocalPast {
     }
 }
 
+#[nexus_macros::forward(self.snapshot)]
 #[async_trait]
 impl PastState for LocalPast {
     type File = PastFile;
@@ -30,20 +31,12 @@ impl PastState for LocalPast {
         Self::new(&self.session, at).await
     }
 
-    fn revision(&self) -> Revision {
-        self.snapshot.revision()
-    }
-
     fn now(&self) -> Timestamp {
         self.session.now()
     }
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
         self.snapshot.lookup(parent, name).await
-    }
-
-    async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        self.snapshot.getattr(ino).await
     }
 
     async fn readdir(
@@ -57,23 +50,11 @@ impl PastState for LocalPast {
         page.await
     }
 
-    async fn parent_of(&self, ino: Ino) -> Result<Ino> {
-        self.snapshot.parent_of(ino).await
-    }
-
-    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
-        self.snapshot.metadata_value(ino, key).await
-    }
-
-    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
-        self.snapshot.metadata_keys(ino).await
-    }
-
-    async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
-        self.snapshot.versions(ino, limit).await
-    }
-
-    async fn open(&self, ino: Ino) -> Result<PastFile> {
-        self.snapshot.open(ino).await
-    }
+    fn revision(&self) -> Revision;
+    async fn getattr(&self, ino: Ino) -> Result<Stat>;
+    async fn parent_of(&self, ino: Ino) -> Result<Ino>;
+    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes>;
+    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>>;
+    async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>>;
+    async fn open(&self, ino: Ino) -> Result<PastFile>;
 }

@@ -1,4 +1,4 @@
-//! Macros that make async code faster to compile. This crate is internal to Nexus.
+//! The procedural macros of the workspace. This crate is internal to Nexus.
 #![deny(missing_docs)]
 
 use proc_macro::TokenStream;
@@ -6,8 +6,8 @@ use proc_macro2::TokenStream as Tokens;
 use quote::{ToTokens, format_ident, quote};
 use syn::visit_mut::{self, VisitMut};
 use syn::{
-    Attribute, FnArg, Ident, ImplItem, Item, Lifetime, Pat, ReceiverKind, ReturnType, Signature,
-    Visibility, parse_macro_input, parse_quote,
+    Attribute, FnArg, Ident, ImplItem, Item, ItemImpl, Lifetime, Pat, ReceiverKind, ReturnType,
+    Signature, TraitItemFn, Visibility, parse_macro_input, parse_quote,
 };
 
 /// Compiles the body of an `async fn` once, in the crate that defines it.
@@ -284,4 +284,35 @@ impl VisitMut for ElidedLifetimes {
     }
 
     fn visit_type_fn_ptr_mut(&mut self, _: &mut syn::TypeFnPtr) {}
+}
+
+/// Gives each method of an `impl` block that has no body one that calls the same method on `target`, so
+/// that a wrapper shows only what it changes. It must come before `#[async_trait]`.
+///
+/// ```
+/// struct Name(String);
+///
+/// #[nexus_macros::forward(self.0)]
+/// impl Name {
+///     fn repeat(&self, times: usize) -> String;
+/// }
+///
+/// assert_eq!(Name("a".into()).repeat(2), "aa");
+/// ```
+#[proc_macro_attribute]
+pub fn forward(target: TokenStream, block: TokenStream) -> TokenStream {
+    let (target, mut block) = (Tokens::from(target), parse_macro_input!(block as ItemImpl));
+    for item in &mut block.items {
+        if let ImplItem::Verbatim(tokens) = item
+            && let Ok(TraitItemFn { attrs, sig, .. }) = syn::parse2(tokens.clone())
+        {
+            let arguments = sig.inputs.iter().filter_map(|input| match input {
+                FnArg::Typed(typed) => Some(&typed.pat),
+                FnArg::Receiver(_) => None,
+            });
+            let (name, wait) = (&sig.ident, sig.asyncness.map(|_| quote!(.await)));
+            *tokens = quote! { #(#attrs)* #sig { #target.#name(#(#arguments),*) #wait } };
+        }
+    }
+    block.into_token_stream().into()
 }

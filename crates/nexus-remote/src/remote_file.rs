@@ -38,6 +38,7 @@ impl RemoteFile {
     }
 }
 
+#[nexus_macros::forward(self.file)]
 #[async_trait]
 impl VolumeFile for RemoteFile {
     fn ino(&self) -> Ino {
@@ -46,10 +47,6 @@ impl VolumeFile for RemoteFile {
 
     fn version(&self) -> u64 {
         self.version
-    }
-
-    async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
-        self.file.read(offset, length).await
     }
 
     async fn backing(&self) -> Result<Option<File>> {
@@ -66,14 +63,6 @@ impl VolumeFile for RemoteFile {
 
     async fn truncate(&self, size: u64) -> Result<()> {
         self.file.resize(size).await
-    }
-
-    async fn flush(&self) -> Result<()> {
-        self.file.flush().await
-    }
-
-    async fn fsync(&self) -> Result<()> {
-        self.file.fsync().await
     }
 
     async fn lock(&self, lock: &FileLock) -> Result<Revision> {
@@ -101,6 +90,10 @@ impl VolumeFile for RemoteFile {
             Err(error.because(stopped))
         })
     }
+
+    async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
+    async fn flush(&self) -> Result<()>;
+    async fn fsync(&self) -> Result<()>;
 }
 
 impl Drop for RemoteFile {

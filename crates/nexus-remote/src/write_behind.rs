@@ -147,6 +147,7 @@ impl WriteBehindVolume {
     }
 }
 
+#[nexus_macros::forward(self.remote)]
 #[async_trait]
 impl Volume for WriteBehindVolume {
     fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
@@ -168,10 +169,6 @@ impl Volume for WriteBehindVolume {
     async fn revision(&self) -> Result<Revision> {
         self.behind.drain().await;
         self.remote.revision().await
-    }
-
-    fn now(&self) -> Timestamp {
-        self.remote.now()
     }
 
     async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
@@ -368,14 +365,6 @@ impl Volume for WriteBehindVolume {
         changes.inspect(move |record| behind.heard(record)).boxed()
     }
 
-    fn is_own(&self, record: &Record) -> bool {
-        self.remote.is_own(record)
-    }
-
-    fn shares_locks(&self) -> bool {
-        self.remote.shares_locks()
-    }
-
     fn changes_until(
         &self,
         after: Revision,
@@ -391,4 +380,8 @@ impl Volume for WriteBehindVolume {
         let volume = Arc::new(Self::new(remote));
         Ok(MountedVolume { volume, top })
     }
+
+    fn now(&self) -> Timestamp;
+    fn is_own(&self, record: &Record) -> bool;
+    fn shares_locks(&self) -> bool;
 }

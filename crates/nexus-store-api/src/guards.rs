@@ -57,46 +57,15 @@ fn refused<T>() -> Result<T> {
     ))
 }
 
+#[nexus_macros::forward(self.store)]
 #[async_trait]
 impl Metastore for Guarded {
-    fn limits(&self) -> Limits {
-        self.store.limits()
-    }
-
-    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
-        self.store.get(key, freshness).await
-    }
-
-    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
-        self.store.get_many(keys, freshness).await
-    }
-
-    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
-        self.store.scan(scan, freshness).await
-    }
-
     async fn commit(&self, txn: Txn) -> Result<Commit> {
         match &self.guard {
             Guard::ReadOnly => return refused(),
             Guard::Fenced(buckets) => buckets.check_not_superseded().await?,
         }
         self.store.commit(txn).await
-    }
-
-    async fn changed(&self, after: Revision) -> Result<Revision> {
-        self.store.changed(after).await
-    }
-
-    async fn sync(&self) -> Result<Revision> {
-        self.store.sync().await
-    }
-
-    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
-        self.store.set_barrier(barrier);
-    }
-
-    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
-        self.store.observe(observer).await
     }
 
     async fn reclaimable_bytes(&self) -> Result<u64> {
@@ -120,10 +89,6 @@ impl Metastore for Guarded {
         }
     }
 
-    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
-        self.store.snapshot().await
-    }
-
     async fn restore(&self, step: RestoreStep) -> Result<()> {
         match self.guard {
             Guard::ReadOnly => refused(),
@@ -131,55 +96,43 @@ impl Metastore for Guarded {
         }
     }
 
-    async fn restoring(&self) -> Result<Option<Restoring>> {
-        self.store.restoring().await
-    }
+    fn limits(&self) -> Limits;
+    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>>;
+    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>>;
+    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page>;
+    async fn changed(&self, after: Revision) -> Result<Revision>;
+    async fn sync(&self) -> Result<Revision>;
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>);
+    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()>;
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>>;
+    async fn restoring(&self) -> Result<Option<Restoring>>;
 }
 
+#[nexus_macros::forward(self.0)]
 #[async_trait]
 impl ObjectStore for ReadOnly {
-    fn capabilities(&self) -> Capabilities {
-        self.0.capabilities()
-    }
-
     async fn put(&self, _: &ObjectKey, _: ByteStream, _: PutOptions) -> Result<PutOutcome> {
         refused()
-    }
-
-    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
-        self.0.get(key, range).await
-    }
-
-    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        self.0.get_uncached(key).await
-    }
-
-    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
-        self.0.head(key).await
-    }
-
-    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
-        self.0.local_file(key).await
     }
 
     async fn delete(&self, _: &ObjectKey) -> Result<bool> {
         refused()
     }
 
+    async fn copy(&self, _: &ObjectKey, _: &ObjectKey, _: PutOptions) -> Result<PutOutcome> {
+        refused()
+    }
+
+    fn capabilities(&self) -> Capabilities;
+    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob>;
+    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>>;
+    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
     async fn list(
         &self,
         prefix: &str,
         after: Option<&ObjectKey>,
         limit: usize,
-    ) -> Result<ObjectPage> {
-        self.0.list(prefix, after, limit).await
-    }
-
-    async fn copy(&self, _: &ObjectKey, _: &ObjectKey, _: PutOptions) -> Result<PutOutcome> {
-        refused()
-    }
-
-    async fn sync(&self) -> Result<()> {
-        self.0.sync().await
-    }
+    ) -> Result<ObjectPage>;
+    async fn sync(&self) -> Result<()>;
 }

@@ -255,6 +255,7 @@ impl Drop for ZoneSync {
     }
 }
 
+#[nexus_macros::forward(self.site()?)]
 #[async_trait]
 impl Synchroniser for ZoneSync {
     fn attach(&self, link: Arc<dyn SiteLink>) {
@@ -282,14 +283,6 @@ impl Synchroniser for ZoneSync {
         Ok(())
     }
 
-    async fn conflicts(&self, files: &Session, request: ListConflicts) -> Result<ConflictPage> {
-        self.site()?.conflicts(files, request).await
-    }
-
-    async fn resolve(&self, files: &Session, request: ResolveConflict) -> Result<Revision> {
-        self.site()?.resolve(files, request).await
-    }
-
     fn sites_changed(&self) {
         self.site()
             .iter()
@@ -304,11 +297,8 @@ impl Synchroniser for ZoneSync {
             .ok_or_else(not_eventual)?
     }
 
-    async fn progress(&self, revision: Revision) -> Result<Progress> {
-        self.site()?.progress(revision).await
-    }
-
-    async fn status(&self) -> Result<ZoneStatus> {
-        self.site()?.status().await
-    }
+    async fn conflicts(&self, files: &Session, request: ListConflicts) -> Result<ConflictPage>;
+    async fn resolve(&self, files: &Session, request: ResolveConflict) -> Result<Revision>;
+    async fn progress(&self, revision: Revision) -> Result<Progress>;
+    async fn status(&self) -> Result<ZoneStatus>;
 }

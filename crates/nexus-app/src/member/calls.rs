@@ -522,24 +522,9 @@ async fn coordinate(root: &ServedZone, call: RootCall) -> Result<Bytes> {
 /// The coordinator's view of all members, through the one that it runs on.
 struct Members(Arc<MemberZones>);
 
+#[nexus_macros::forward(self.0.cluster)]
 #[async_trait]
 impl Nodes for Members {
-    fn members(&self) -> Vec<Member> {
-        self.0.cluster.members()
-    }
-
-    fn is_placed(&self) -> bool {
-        self.0.cluster.is_placed()
-    }
-
-    async fn begin_placement(&self) -> Result<Vec<NodeId>> {
-        self.0.cluster.begin_placement().await
-    }
-
-    fn note_lacking(&self, zones: usize, considered: Vec<NodeId>) {
-        self.0.cluster.note_lacking(zones, considered);
-    }
-
     async fn sync(&self, node: NodeId, update: Update) -> Result<Report> {
         from_json(
             &self
@@ -555,6 +540,11 @@ impl Nodes for Members {
             .await?
             .map(drop)
     }
+
+    fn members(&self) -> Vec<Member>;
+    fn is_placed(&self) -> bool;
+    async fn begin_placement(&self) -> Result<Vec<NodeId>>;
+    fn note_lacking(&self, zones: usize, considered: Vec<NodeId>);
 }
 
 /// The link to the other sites of a zone, through whichever member leads the root zone.

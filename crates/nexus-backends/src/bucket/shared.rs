@@ -113,6 +113,7 @@ impl WithBucket {
     }
 }
 
+#[nexus_macros::forward(self.below)]
 #[async_trait]
 impl Backend for WithBucket {
     fn capabilities(&self) -> Capabilities {
@@ -128,10 +129,6 @@ impl Backend for WithBucket {
             all.extend(bucket.metrics().into_iter().chain(cache.metrics()));
         }
         all
-    }
-
-    async fn create(&self, zone: &ListedZone) -> Result<()> {
-        self.below.create(zone).await
     }
 
     async fn open(&self, zone: Option<&ListedZone>) -> Result<OpenStores> {
@@ -152,18 +149,6 @@ impl Backend for WithBucket {
         }
     }
 
-    fn may_be_staged(&self, zone: &ListedZone) -> bool {
-        self.below.may_be_staged(zone)
-    }
-
-    async fn publish(&self, zone: &ListedZone) -> Result<()> {
-        self.below.publish(zone).await
-    }
-
-    async fn release(&self, zone: &ListedZone) {
-        self.below.release(zone).await;
-    }
-
     async fn erase(&self, zone: &ListedZone, is_in_backup: bool) -> Result<()> {
         self.below.erase(zone, is_in_backup).await?;
         match &self.bucket {
@@ -175,4 +160,9 @@ impl Backend for WithBucket {
     fn note_root_bucket(&self, is_same: bool) {
         self.holds_root.store(is_same, Ordering::Relaxed);
     }
+
+    async fn create(&self, zone: &ListedZone) -> Result<()>;
+    fn may_be_staged(&self, zone: &ListedZone) -> bool;
+    async fn publish(&self, zone: &ListedZone) -> Result<()>;
+    async fn release(&self, zone: &ListedZone);
 }

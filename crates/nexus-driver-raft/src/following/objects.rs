@@ -18,43 +18,19 @@ pub(super) struct Followed {
     pub(super) own: Arc<dyn ObjectStore>,
 }
 
+#[nexus_macros::forward(self.own)]
 #[async_trait]
 impl ObjectStore for Followed {
-    fn capabilities(&self) -> Capabilities {
-        self.own.capabilities()
-    }
-
     async fn put(&self, _: &ObjectKey, _: ByteStream, _: PutOptions) -> Result<PutOutcome> {
         Err(read_only())
-    }
-
-    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
-        self.own.get(key, range).await
     }
 
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
         self.replica.other_copy(key).await
     }
 
-    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
-        self.own.head(key).await
-    }
-
-    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
-        self.own.local_file(key).await
-    }
-
     async fn delete(&self, _: &ObjectKey) -> Result<bool> {
         Err(read_only())
-    }
-
-    async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&ObjectKey>,
-        limit: usize,
-    ) -> Result<ObjectPage> {
-        self.own.list(prefix, after, limit).await
     }
 
     async fn copy(&self, _: &ObjectKey, _: &ObjectKey, _: PutOptions) -> Result<PutOutcome> {
@@ -64,4 +40,15 @@ impl ObjectStore for Followed {
     async fn sync(&self) -> Result<()> {
         Ok(())
     }
+
+    fn capabilities(&self) -> Capabilities;
+    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob>;
+    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
+    async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&ObjectKey>,
+        limit: usize,
+    ) -> Result<ObjectPage>;
 }

@@ -79,12 +79,9 @@ fn part(meta: ObjectMeta, bytes: &Bytes, range: Option<Range<u64>>) -> Result<Bl
     Ok(Blob { meta, range, body })
 }
 
+#[nexus_macros::forward(self.below)]
 #[async_trait]
 impl ObjectStore for Layer {
-    fn capabilities(&self) -> Capabilities {
-        self.below.capabilities()
-    }
-
     async fn put(&self, key: &ObjectKey, body: ByteStream, how: PutOptions) -> Result<PutOutcome> {
         let _changing = Changing(self, key);
         self.below.put(key, body, how).await
@@ -129,26 +126,9 @@ impl ObjectStore for Layer {
         }
     }
 
-    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
-        self.below.head(key).await
-    }
-
-    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
-        self.below.local_file(key).await
-    }
-
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         let _changing = Changing(self, key);
         self.below.delete(key).await
-    }
-
-    async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&ObjectKey>,
-        limit: usize,
-    ) -> Result<ObjectPage> {
-        self.below.list(prefix, after, limit).await
     }
 
     async fn copy(&self, from: &ObjectKey, to: &ObjectKey, how: PutOptions) -> Result<PutOutcome> {
@@ -162,7 +142,14 @@ impl ObjectStore for Layer {
         self.below.scrub().await
     }
 
-    async fn sync(&self) -> Result<()> {
-        self.below.sync().await
-    }
+    fn capabilities(&self) -> Capabilities;
+    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
+    async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&ObjectKey>,
+        limit: usize,
+    ) -> Result<ObjectPage>;
+    async fn sync(&self) -> Result<()>;
 }

@@ -67,6 +67,7 @@ pub trait PastState: Clone + Send + Sync + 'static {
 #[derive(Clone)]
 pub struct PastVolume<S>(pub S);
 
+#[nexus_macros::forward(self.0)]
 #[async_trait]
 impl<S: PastState> Volume for PastVolume<S> {
     /// Ignores the caller, because a past state writes nothing to the operation log.
@@ -84,18 +85,6 @@ impl<S: PastState> Volume for PastVolume<S> {
 
     async fn revision(&self) -> Result<Revision> {
         Ok(self.0.revision())
-    }
-
-    fn now(&self) -> Timestamp {
-        self.0.now()
-    }
-
-    async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
-        self.0.lookup(name).await
-    }
-
-    async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        self.0.getattr(ino).await
     }
 
     async fn setattr(&self, _: Ino, _: SetAttributes) -> Result<Stat> {
@@ -122,28 +111,6 @@ impl<S: PastState> Volume for PastVolume<S> {
         Err(read_only())
     }
 
-    async fn readdir(
-        &self,
-        directory: Ino,
-        after: Option<&str>,
-        limit: usize,
-        details: bool,
-    ) -> Result<Vec<DirEntry>> {
-        self.0.readdir(directory, after, limit, details).await
-    }
-
-    async fn parent_of(&self, ino: Ino) -> Result<Ino> {
-        self.0.parent_of(ino).await
-    }
-
-    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
-        self.0.metadata_value(ino, key).await
-    }
-
-    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
-        self.0.metadata_keys(ino).await
-    }
-
     async fn set_metadata_value(
         &self,
         _: Ino,
@@ -152,10 +119,6 @@ impl<S: PastState> Volume for PastVolume<S> {
         _: KeyPresence,
     ) -> Result<()> {
         Err(read_only())
-    }
-
-    async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
-        self.0.versions(ino, limit).await
     }
 
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
@@ -176,29 +139,29 @@ impl<S: PastState> Volume for PastVolume<S> {
     fn is_own(&self, _: &Record) -> bool {
         false
     }
+
+    fn now(&self) -> Timestamp;
+    async fn lookup(&self, name: Name<'_>) -> Result<Stat>;
+    async fn getattr(&self, ino: Ino) -> Result<Stat>;
+    async fn readdir(
+        &self,
+        directory: Ino,
+        after: Option<&str>,
+        limit: usize,
+        details: bool,
+    ) -> Result<Vec<DirEntry>>;
+    async fn parent_of(&self, ino: Ino) -> Result<Ino>;
+    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes>;
+    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>>;
+    async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>>;
 }
 
 /// Adapts an immutable file to `VolumeFile`.
 pub(crate) struct ReadOnlyFile<F>(pub(crate) F);
 
+#[nexus_macros::forward(self.0)]
 #[async_trait]
 impl<F: PastContent> VolumeFile for ReadOnlyFile<F> {
-    fn ino(&self) -> Ino {
-        self.0.ino()
-    }
-
-    fn version(&self) -> u64 {
-        self.0.version()
-    }
-
-    async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
-        self.0.read(offset, length).await
-    }
-
-    async fn backing(&self) -> Result<Option<File>> {
-        self.0.backing().await
-    }
-
     async fn write(&self, _: Option<u64>, _: Bytes) -> Result<()> {
         Err(read_only())
     }
@@ -231,4 +194,9 @@ impl<F: PastContent> VolumeFile for ReadOnlyFile<F> {
     async fn close(self: Arc<Self>) -> Result<()> {
         Ok(())
     }
+
+    fn ino(&self) -> Ino;
+    fn version(&self) -> u64;
+    async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
+    async fn backing(&self) -> Result<Option<File>>;
 }

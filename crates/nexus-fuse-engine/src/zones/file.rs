@@ -20,38 +20,11 @@ pub(super) struct MountedFile {
     pub(super) zone: Arc<Entered>,
 }
 
+#[nexus_macros::forward(self.file)]
 #[async_trait]
 impl VolumeFile for MountedFile {
     fn ino(&self) -> Ino {
         self.ino
-    }
-
-    fn version(&self) -> u64 {
-        self.file.version()
-    }
-
-    async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
-        self.file.read(offset, length).await
-    }
-
-    async fn backing(&self) -> Result<Option<File>> {
-        self.file.backing().await
-    }
-
-    async fn write(&self, offset: Option<u64>, bytes: Bytes) -> Result<()> {
-        self.file.write(offset, bytes).await
-    }
-
-    async fn truncate(&self, size: u64) -> Result<()> {
-        self.file.truncate(size).await
-    }
-
-    async fn flush(&self) -> Result<()> {
-        self.file.flush().await
-    }
-
-    async fn fsync(&self) -> Result<()> {
-        self.file.fsync().await
     }
 
     /// Invalidates the kernel's caches itself, because the revision is not one of the outermost zone.
@@ -64,17 +37,19 @@ impl VolumeFile for MountedFile {
         Ok(Revision::ZERO)
     }
 
-    async fn unlock(&self, lock: &FileLock) -> Result<bool> {
-        self.file.unlock(lock).await
-    }
-
-    async fn lock_in_the_way(&self, lock: &FileLock, wait: Duration) -> Result<Option<FileLock>> {
-        self.file.lock_in_the_way(lock, wait).await
-    }
-
     async fn close(self: Arc<Self>) -> Result<()> {
         let (file, _zone) = (Arc::clone(&self.file), Arc::clone(&self.zone));
         drop(self);
         file.close().await
     }
+
+    fn version(&self) -> u64;
+    async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
+    async fn backing(&self) -> Result<Option<File>>;
+    async fn write(&self, offset: Option<u64>, bytes: Bytes) -> Result<()>;
+    async fn truncate(&self, size: u64) -> Result<()>;
+    async fn flush(&self) -> Result<()>;
+    async fn fsync(&self) -> Result<()>;
+    async fn unlock(&self, lock: &FileLock) -> Result<bool>;
+    async fn lock_in_the_way(&self, lock: &FileLock, wait: Duration) -> Result<Option<FileLock>>;
 }

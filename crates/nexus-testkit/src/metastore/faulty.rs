@@ -102,13 +102,10 @@ fn lost() -> Error {
     lost.outcome_unknown()
 }
 
+#[nexus_macros::forward(self.inner)]
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
 impl Metastore for FaultyMetastore {
-    fn limits(&self) -> Limits {
-        self.inner.limits()
-    }
-
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
         self.before()?;
         self.inner.get(key, freshness).await
@@ -163,14 +160,6 @@ impl Metastore for FaultyMetastore {
         self.inner.scrub().await
     }
 
-    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
-        self.inner.observe(observer).await
-    }
-
-    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
-        self.inner.set_barrier(barrier);
-    }
-
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
         self.before()?;
         self.inner.snapshot().await
@@ -189,4 +178,8 @@ impl Metastore for FaultyMetastore {
         self.before()?;
         self.inner.restoring().await
     }
+
+    fn limits(&self) -> Limits;
+    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()>;
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>);
 }

@@ -84,6 +84,7 @@ impl<W> Deref for WatchedMetastore<W> {
     }
 }
 
+#[nexus_macros::forward(self.inner)]
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
 impl<W: Watcher> Metastore for WatchedMetastore<W> {
@@ -120,27 +121,11 @@ impl<W: Watcher> Metastore for WatchedMetastore<W> {
         Ok(answer)
     }
 
-    async fn changed(&self, after: Revision) -> Result<Revision> {
-        self.inner.changed(after).await
-    }
-
     async fn sync(&self) -> Result<Revision> {
         self.watcher.before(Call::Sync).await?;
         let durable = self.inner.sync().await?;
         self.watcher.after(Call::Sync, &[]).await;
         Ok(durable)
-    }
-
-    async fn reclaimable_bytes(&self) -> Result<u64> {
-        self.inner.reclaimable_bytes().await
-    }
-
-    async fn compact(&self) -> Result<u64> {
-        self.inner.compact().await
-    }
-
-    async fn scrub(&self) -> Result<Vec<String>> {
-        self.inner.scrub().await
     }
 
     async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
@@ -154,15 +139,11 @@ impl<W: Watcher> Metastore for WatchedMetastore<W> {
         }
     }
 
-    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
-        self.inner.snapshot().await
-    }
-
-    async fn restore(&self, step: RestoreStep) -> Result<()> {
-        self.inner.restore(step).await
-    }
-
-    async fn restoring(&self) -> Result<Option<Restoring>> {
-        self.inner.restoring().await
-    }
+    async fn changed(&self, after: Revision) -> Result<Revision>;
+    async fn reclaimable_bytes(&self) -> Result<u64>;
+    async fn compact(&self) -> Result<u64>;
+    async fn scrub(&self) -> Result<Vec<String>>;
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>>;
+    async fn restore(&self, step: RestoreStep) -> Result<()>;
+    async fn restoring(&self) -> Result<Option<Restoring>>;
 }

@@ -90,13 +90,10 @@ impl MeteredRows {
     }
 }
 
+#[nexus_macros::forward(self.0)]
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
 impl Metastore for MeteredRows {
-    fn limits(&self) -> Limits {
-        self.0.limits()
-    }
-
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
         self.2.admit_read(|part| part.writes(key)).await?;
         self.0.get(key, freshness).await
@@ -124,45 +121,17 @@ impl Metastore for MeteredRows {
         }
     }
 
-    async fn changed(&self, after: Revision) -> Result<Revision> {
-        self.0.changed(after).await
-    }
-
-    async fn sync(&self) -> Result<Revision> {
-        self.0.sync().await
-    }
-
-    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
-        self.0.set_barrier(barrier);
-    }
-
-    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
-        self.0.observe(observer).await
-    }
-
-    async fn scrub(&self) -> Result<Vec<String>> {
-        self.0.scrub().await
-    }
-
-    async fn reclaimable_bytes(&self) -> Result<u64> {
-        self.0.reclaimable_bytes().await
-    }
-
-    async fn compact(&self) -> Result<u64> {
-        self.0.compact().await
-    }
-
-    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
-        self.0.snapshot().await
-    }
-
-    async fn restore(&self, step: RestoreStep) -> Result<()> {
-        self.0.restore(step).await
-    }
-
-    async fn restoring(&self) -> Result<Option<Restoring>> {
-        self.0.restoring().await
-    }
+    fn limits(&self) -> Limits;
+    async fn changed(&self, after: Revision) -> Result<Revision>;
+    async fn sync(&self) -> Result<Revision>;
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>);
+    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()>;
+    async fn scrub(&self) -> Result<Vec<String>>;
+    async fn reclaimable_bytes(&self) -> Result<u64>;
+    async fn compact(&self) -> Result<u64>;
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>>;
+    async fn restore(&self, step: RestoreStep) -> Result<()>;
+    async fn restoring(&self) -> Result<Option<Restoring>>;
 }
 
 /// Counts objects, and refuses one that does not fit.
@@ -208,6 +177,7 @@ impl MeteredObjects {
     }
 }
 
+#[nexus_macros::forward(self.0)]
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
 impl ObjectStore for MeteredObjects {
@@ -230,22 +200,6 @@ impl ObjectStore for MeteredObjects {
         }
     }
 
-    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
-        self.0.get(key, range).await
-    }
-
-    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        self.0.get_uncached(key).await
-    }
-
-    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
-        self.0.head(key).await
-    }
-
-    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
-        self.0.local_file(key).await
-    }
-
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         if !self.1.is_on() {
             return self.0.delete(key).await;
@@ -258,15 +212,6 @@ impl ObjectStore for MeteredObjects {
         Ok(existed)
     }
 
-    async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&ObjectKey>,
-        limit: usize,
-    ) -> Result<ObjectPage> {
-        self.0.list(prefix, after, limit).await
-    }
-
     async fn copy(
         &self,
         from: &ObjectKey,
@@ -277,11 +222,16 @@ impl ObjectStore for MeteredObjects {
         self.put(to, body, options).await
     }
 
-    async fn scrub(&self) -> Result<Vec<String>> {
-        self.0.scrub().await
-    }
-
-    async fn sync(&self) -> Result<()> {
-        self.0.sync().await
-    }
+    async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob>;
+    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>>;
+    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
+    async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&ObjectKey>,
+        limit: usize,
+    ) -> Result<ObjectPage>;
+    async fn scrub(&self) -> Result<Vec<String>>;
+    async fn sync(&self) -> Result<()>;
 }
