@@ -1,4 +1,4 @@
-//! The two builds that the tests use. They share every library except the node and two drivers,
+//! The two builds that the tests use. They share every library except the node, its backends and two drivers,
 //! so the second build adds only the optional drivers.
 
 use std::collections::BTreeSet;

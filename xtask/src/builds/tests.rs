@@ -32,7 +32,10 @@ fn no_selection_of_tests_builds_a_library_again() {
 #[test]
 fn the_full_build_reuses_the_default_build() {
     let changed = &resolved(Build::Default.features()) - &resolved(Build::Full.features());
-    assert_eq!(names(&changed), ["nexus-features", "nexus-node"]);
+    assert_eq!(
+        names(&changed),
+        ["nexus-backends", "nexus-features", "nexus-node"]
+    );
 }
 
 #[test]

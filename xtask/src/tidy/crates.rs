@@ -11,7 +11,22 @@ pub(super) fn findings(package: &Package, tree: &Tree) -> Vec<Finding> {
     findings.extend(folder(package));
     findings.extend(lints(package, tree));
     findings.extend(driver_files(package, tree));
+    findings.extend(node_size(package, tree));
     findings
+}
+
+fn node_size(package: &Package, tree: &Tree) -> Option<Finding> {
+    const LINES_MAX: usize = 4_000;
+    let files = tree.files.iter().filter(|_| package.name == "nexus-node");
+    let source = files.filter(|file| file.path.starts_with("crates/nexus-node/src/"));
+    let lines: usize = source.map(|file| file.lines().count()).sum();
+    (lines > LINES_MAX).then(|| {
+        let message = format!(
+            "the node has {lines} lines of source and may have {LINES_MAX}, because it only \
+             assembles; move logic to nexus-config, nexus-backends, nexus-host or a driver"
+        );
+        Finding::in_file(&package.manifest_path, message)
+    })
 }
 
 fn folder(package: &Package) -> Option<Finding> {

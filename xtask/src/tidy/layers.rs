@@ -32,7 +32,21 @@ const TEST_MODEL: &str = "nexus-test-model";
 const DRIVER: &str = "nexus-driver-";
 pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 
+/// `nexus-driver-http` parses the setting `outbound.hosts`.
+const BELOW_CONFIG: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    STORE_API,
+    TEXT,
+    FS,
+    SERVICES,
+    "nexus-platform",
+    "nexus-host",
+    "nexus-driver-http",
+];
 const BELOW_HOST: &[&str] = &[
+    APP,
     KERNEL,
     API,
     SERVICE_API,
@@ -141,7 +155,9 @@ const BELOW_CLI: &[&str] = &[
 /// Returns the workspace crates that `package` may depend on. `None` means all of them.
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
-        "nexus-node" | "nexus-tests" | "nexus-bench" | "xtask" => return Ok(None),
+        "nexus-node" | "nexus-backends" | "nexus-tests" | "nexus-bench" | "xtask" => {
+            return Ok(None);
+        }
         TEST_S3 | TEST_MODEL | "nexus-features" | "nexus-example-node" => return Ok(None),
         KERNEL | MACROS | BUFFERS | COMPRESSION | CONSOLE | TEXT | RANKING => &[],
         "nexus-peers" => &[],
@@ -186,6 +202,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         APP => BELOW_APP,
         "nexus-server" => BELOW_SERVER,
         "nexus-platform" => &[KERNEL, STORE_API],
+        "nexus-config" => BELOW_CONFIG,
         "nexus-host" => BELOW_HOST,
         "nexus-repair" => BELOW_REPAIR,
         "nexus-client" => &[KERNEL, API, ARCHIVE, TYPES, "nexus-proto"],
@@ -276,7 +293,7 @@ fn reason(package: &str, dependency: &str) -> &'static str {
         "the kernel contains only contracts, and every implementer has to compile all of \
          its dependencies"
     } else if dependency.starts_with(DRIVER) {
-        "only nexus-node selects drivers; other crates use them through the kernel's traits"
+        "only nexus-node selects drivers, with nexus-backends; other crates use them through the kernel's traits"
     } else if package == "nexus-server" {
         "a protocol reaches a zone only through the dispatcher; declare a request for what it needs"
     } else if package == "nexus-client" {

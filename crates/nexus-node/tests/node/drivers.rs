@@ -93,12 +93,9 @@ async fn each_kind_of_store_is_opened_by_its_registered_driver() {
         drivers
             .cache_store("mine", |_| Box::pin(async { called() }))
             .unwrap();
-        for scheme in ["mine", "s3", "Mine", "a:b", ""] {
+        for scheme in ["mine", "Mine", "a:b", ""] {
             let refused = drivers.object_store(scheme, |_| called()).unwrap_err();
-            assert!(
-                refused.fact("known").unwrap().ends_with(", mine"),
-                "{refused}"
-            );
+            assert!(refused.fact("known").unwrap().contains("mine"), "{refused}");
         }
         assert_eq!(
             Node::start(config.clone()).await.err().unwrap().message(),
@@ -111,6 +108,20 @@ async fn each_kind_of_store_is_opened_by_its_registered_driver() {
                 .to_string()
                 .contains(", mine")
         );
+    }
+}
+
+#[test]
+fn the_scheme_of_a_built_in_driver_is_taken_in_every_build() {
+    for scheme in ["local", "s3"] {
+        let mut config = Config::with([]).unwrap();
+        config
+            .drivers
+            .object_store(scheme, |_| unreachable!())
+            .unwrap();
+        let refused = Node::check(&config).unwrap_err();
+        assert_eq!(refused.kind(), Kind::AlreadyExists);
+        assert!(refused.fact("known").unwrap().contains("local, memory"));
     }
 }
 

@@ -183,3 +183,27 @@ async fn metrics_show_the_stores() {
     }
     node.shutdown().await.unwrap();
 }
+
+#[tokio::test]
+async fn each_node_of_a_process_has_its_own_memory_budget() {
+    let mut nodes = Vec::new();
+    for budget in [256 << 20, 4 << 30, 257 << 20] {
+        let mut config = in_memory();
+        config.memory_bytes_max = Some(budget);
+        nodes.push((Node::start(config).await.unwrap(), budget));
+    }
+    for (node, budget) in &nodes {
+        let (key, path) = (secret(node), "/api/v2/files/lines");
+        let metrics = ask(node, "GET", "/metrics", &key, "").await.1;
+        assert!(metrics.contains(&format!("\nnexus_memory_budget_bytes {budget}")));
+        // An edit reserves memory for each line.
+        let lines = "\n".repeat(4 << 20) + "old";
+        assert_eq!(ask(node, "PUT", path, &key, &lines).await.0, 201);
+        let edit = r#"{"path": "/lines", "edits": [{"old": "old", "new": "new"}]}"#;
+        let (status, text) = ask(node, "POST", "/api/v2/edit", &key, edit).await;
+        match *budget > 1 << 30 {
+            true => assert_eq!(status, 200, "{text}"),
+            false => assert!(text.contains(&budget.to_string()), "{text}"),
+        }
+    }
+}

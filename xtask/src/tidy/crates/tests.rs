@@ -69,3 +69,12 @@ fn a_driver_that_lacks_one_of_its_files_is_found() {
         "{found}"
     );
 }
+
+#[test]
+fn the_node_stays_thin() {
+    let node = package("nexus-node", "crates/nexus-node/Cargo.toml");
+    for (lines, found) in [(4_000, 0), (4_001, 1)] {
+        let files = vec![file("crates/nexus-node/src/lib.rs", &"\n".repeat(lines))];
+        assert_eq!(findings(&node, &Tree { files }).len(), found);
+    }
+}
