@@ -7,6 +7,7 @@ pub mod cache_store;
 pub mod derived_store;
 pub mod external_store;
 pub mod faults;
+mod injector;
 pub mod metastore;
 pub mod object_store;
 pub mod oidc_server;

@@ -1,7 +1,6 @@
 //! A metastore wrapper that injects faults.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -10,8 +9,8 @@ use nexus_kernel::{
     Page, RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+
+use crate::injector::Injector;
 
 /// The probability of each fault, in thousandths of the calls that it applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,30 +38,20 @@ impl Faults {
 /// no faults enabled, it behaves like the inner store.
 pub struct FaultyMetastore {
     inner: Arc<dyn Metastore>,
-    state: Mutex<State>,
-    injected: AtomicU64,
-}
-
-struct State {
-    faults: Faults,
-    random: StdRng,
+    injector: Mutex<Injector<Faults>>,
 }
 
 impl FaultyMetastore {
     /// Wraps `inner`. Print the seed when a test fails.
     #[must_use]
     pub fn new(inner: Arc<dyn Metastore>, seed: u64, faults: Faults) -> Self {
-        let random = StdRng::seed_from_u64(seed);
-        Self {
-            inner,
-            state: Mutex::new(State { faults, random }),
-            injected: AtomicU64::new(0),
-        }
+        let injector = Mutex::new(Injector::new(seed, faults));
+        Self { inner, injector }
     }
 
     /// Sets the faults to inject into later calls.
     pub fn set_faults(&self, faults: Faults) {
-        self.state.lock().faults = faults;
+        self.injector.lock().faults = faults;
     }
 
     /// Stops injecting faults.
@@ -73,24 +62,18 @@ impl FaultyMetastore {
     /// Returns the number of faults injected so far.
     #[must_use]
     pub fn injected(&self) -> u64 {
-        self.injected.load(Ordering::Relaxed)
+        self.injector.lock().injected
     }
 
     fn strikes(&self, per_mille: impl Fn(&Faults) -> u32) -> bool {
-        let mut state = self.state.lock();
-        let chance = per_mille(&state.faults);
-        let strikes = state.random.random_ratio(chance.min(1000), 1000);
-        self.injected.fetch_add(strikes.into(), Ordering::Relaxed);
-        strikes
+        self.injector.lock().strikes(per_mille)
     }
 
-    fn before(&self) -> Result<()> {
-        if self.strikes(|faults| faults.before_per_mille) {
-            return Err(Error::unavailable(
-                "a fault was injected before the call; try again",
-            ));
-        }
-        Ok(())
+    /// Returns the inner store, unless a fault strikes before the call.
+    fn before(&self) -> Result<&dyn Metastore> {
+        let mut injector = self.injector.lock();
+        injector.before(|faults| faults.before_per_mille)?;
+        Ok(&*self.inner)
     }
 }
 
@@ -102,25 +85,10 @@ fn lost() -> Error {
     lost.outcome_unknown()
 }
 
-#[nexus_macros::forward(self.inner)]
+#[nexus_macros::forward(self.before()?)]
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
 impl Metastore for FaultyMetastore {
-    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
-        self.before()?;
-        self.inner.get(key, freshness).await
-    }
-
-    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
-        self.before()?;
-        self.inner.get_many(keys, freshness).await
-    }
-
-    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
-        self.before()?;
-        self.inner.scan(scan, freshness).await
-    }
-
     async fn commit(&self, txn: Txn) -> Result<Commit> {
         self.before()?;
         if self.strikes(|faults| faults.late_per_mille) {
@@ -135,36 +103,6 @@ impl Metastore for FaultyMetastore {
         Ok(answer)
     }
 
-    async fn changed(&self, after: Revision) -> Result<Revision> {
-        self.before()?;
-        self.inner.changed(after).await
-    }
-
-    async fn sync(&self) -> Result<Revision> {
-        self.before()?;
-        self.inner.sync().await
-    }
-
-    async fn reclaimable_bytes(&self) -> Result<u64> {
-        self.before()?;
-        self.inner.reclaimable_bytes().await
-    }
-
-    async fn compact(&self) -> Result<u64> {
-        self.before()?;
-        self.inner.compact().await
-    }
-
-    async fn scrub(&self) -> Result<Vec<String>> {
-        self.before()?;
-        self.inner.scrub().await
-    }
-
-    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
-        self.before()?;
-        self.inner.snapshot().await
-    }
-
     async fn restore(&self, step: RestoreStep) -> Result<()> {
         self.before()?;
         self.inner.restore(step).await?;
@@ -174,12 +112,26 @@ impl Metastore for FaultyMetastore {
         Ok(())
     }
 
-    async fn restoring(&self) -> Result<Option<Restoring>> {
-        self.before()?;
-        self.inner.restoring().await
+    fn limits(&self) -> Limits {
+        self.inner.limits()
     }
 
-    fn limits(&self) -> Limits;
-    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()>;
-    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>);
+    async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
+        self.inner.observe(observer).await
+    }
+
+    fn set_barrier(&self, barrier: Arc<dyn FlushBarrier>) {
+        self.inner.set_barrier(barrier);
+    }
+
+    async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>>;
+    async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>>;
+    async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page>;
+    async fn changed(&self, after: Revision) -> Result<Revision>;
+    async fn sync(&self) -> Result<Revision>;
+    async fn reclaimable_bytes(&self) -> Result<u64>;
+    async fn compact(&self) -> Result<u64>;
+    async fn scrub(&self) -> Result<Vec<String>>;
+    async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>>;
+    async fn restoring(&self) -> Result<Option<Restoring>>;
 }

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -13,8 +12,8 @@ use nexus_kernel::{
     PutOptions, PutOutcome, Result,
 };
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+
+use crate::injector::Injector;
 
 /// The probability of each fault, in thousandths of the calls that it applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,30 +42,20 @@ impl Faults {
 /// With no faults enabled, it behaves like the inner store.
 pub struct FaultyObjectStore {
     inner: Arc<dyn ObjectStore>,
-    state: Mutex<State>,
-    injected: AtomicU64,
-}
-
-struct State {
-    faults: Faults,
-    random: StdRng,
+    injector: Mutex<Injector<Faults>>,
 }
 
 impl FaultyObjectStore {
     /// Wraps `inner`. Print the seed when a test fails.
     #[must_use]
     pub fn new(inner: Arc<dyn ObjectStore>, seed: u64, faults: Faults) -> Self {
-        let random = StdRng::seed_from_u64(seed);
-        Self {
-            inner,
-            state: Mutex::new(State { faults, random }),
-            injected: AtomicU64::new(0),
-        }
+        let injector = Mutex::new(Injector::new(seed, faults));
+        Self { inner, injector }
     }
 
     /// Sets the faults to inject into later calls.
     pub fn set_faults(&self, faults: Faults) {
-        self.state.lock().faults = faults;
+        self.injector.lock().faults = faults;
     }
 
     /// Stops injecting faults.
@@ -77,24 +66,18 @@ impl FaultyObjectStore {
     /// Returns the number of faults injected so far.
     #[must_use]
     pub fn injected(&self) -> u64 {
-        self.injected.load(Ordering::Relaxed)
+        self.injector.lock().injected
     }
 
     fn strikes(&self, per_mille: impl Fn(&Faults) -> u32) -> bool {
-        let mut state = self.state.lock();
-        let chance = per_mille(&state.faults);
-        let strikes = state.random.random_ratio(chance.min(1000), 1000);
-        self.injected.fetch_add(strikes.into(), Ordering::Relaxed);
-        strikes
+        self.injector.lock().strikes(per_mille)
     }
 
-    fn before(&self) -> Result<()> {
-        if self.strikes(|faults| faults.before_per_mille) {
-            return Err(Error::unavailable(
-                "a fault was injected before the call; try again",
-            ));
-        }
-        Ok(())
+    /// Returns the inner store, unless a fault strikes before the call.
+    fn before(&self) -> Result<&dyn ObjectStore> {
+        let mut injector = self.injector.lock();
+        injector.before(|faults| faults.before_per_mille)?;
+        Ok(&*self.inner)
     }
 
     fn before_storing(&self) -> Result<()> {
@@ -117,6 +100,7 @@ impl FaultyObjectStore {
     }
 }
 
+#[nexus_macros::forward(self.before()?)]
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
 impl ObjectStore for FaultyObjectStore {
@@ -143,34 +127,9 @@ impl ObjectStore for FaultyObjectStore {
         Ok(blob)
     }
 
-    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
-        self.before()?;
-        self.inner.head(key).await
-    }
-
-    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        self.before()?;
-        self.inner.get_uncached(key).await
-    }
-
-    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
-        self.before()?;
-        self.inner.local_file(key).await
-    }
-
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         self.before()?;
         self.after(self.inner.delete(key).await)
-    }
-
-    async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&ObjectKey>,
-        limit: usize,
-    ) -> Result<ObjectPage> {
-        self.before()?;
-        self.inner.list(prefix, after, limit).await
     }
 
     async fn copy(
@@ -183,15 +142,21 @@ impl ObjectStore for FaultyObjectStore {
         self.after(self.inner.copy(from, to, options).await)
     }
 
-    async fn scrub(&self) -> Result<Vec<String>> {
-        self.before()?;
-        self.inner.scrub().await
-    }
-
     async fn sync(&self) -> Result<()> {
         self.before()?;
         self.after(self.inner.sync().await)
     }
+
+    async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
+    async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>>;
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
+    async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&ObjectKey>,
+        limit: usize,
+    ) -> Result<ObjectPage>;
+    async fn scrub(&self) -> Result<Vec<String>>;
 }
 
 /// Returns a body that yields the first `length` bytes of `body` and then an error.
