@@ -63,14 +63,8 @@ macro_rules! cache_store_contract {
     ($make:expr) => {
         $crate::cache_store_contract!(@clauses $make);
     };
-    ($make:expr => $($area:ident :: $clause:ident,)*) => {
-        $(
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $clause() {
-                let (store, _keep) = $make;
-                $crate::cache_store::$area::$clause(store).await;
-            }
-        )*
+    ($make:expr => $($clauses:tt)*) => {
+        $crate::contract_tests! { cache_store [] $make => $($clauses)* }
     };
 }
 

@@ -36,13 +36,13 @@ pub type Store = Arc<dyn ExternalStore>;
 #[macro_export]
 macro_rules! external_store_contract {
     ($make:expr) => {
-        $crate::external_store_contract! { @all each $make }
+        $crate::external_store_contract! { @all [] $make }
     };
     (in_one_test $make:expr) => {
-        $crate::external_store_contract! { @all together $make }
+        $crate::external_store_contract! { @all [the_contract_holds] $make }
     };
-    (@all $how:ident $make:expr) => {
-        $crate::external_store_contract! { @$how $make =>
+    (@all $test:tt $make:expr) => {
+        $crate::contract_tests! { external_store $test $make =>
             putting::an_object_comes_back_as_it_was_put,
             putting::objects_of_many_sizes_come_back,
             putting::a_put_replaces_what_was_there,
@@ -73,34 +73,7 @@ macro_rules! external_store_contract {
         }
     };
     ($make:expr => $($clauses:tt)*) => {
-        $crate::external_store_contract! { @each $make => $($clauses)* }
-    };
-    (@together $make:expr => $($area:ident :: $clause:ident,)*) => {
-        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        async fn the_contract_holds() {
-            let mut clauses = Vec::new();
-            $(
-                let (store, keep) = $make;
-                let clause = tokio::spawn($crate::external_store::$area::$clause(store));
-                clauses.push((stringify!($clause), clause, keep));
-            )*
-            let mut broken = Vec::new();
-            for (name, clause, _keep) in clauses {
-                if clause.await.is_err() {
-                    broken.push(name);
-                }
-            }
-            assert!(broken.is_empty(), "these contract clauses failed: {broken:?}");
-        }
-    };
-    (@each $make:expr => $($area:ident :: $clause:ident,)*) => {
-        $(
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $clause() {
-                let (store, _keep) = $make;
-                $crate::external_store::$area::$clause(store).await;
-            }
-        )*
+        $crate::contract_tests! { external_store [] $make => $($clauses)* }
     };
 }
 

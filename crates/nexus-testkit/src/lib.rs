@@ -4,6 +4,7 @@
 
 pub mod authorizer;
 pub mod cache_store;
+mod contract;
 pub mod derived_store;
 pub mod external_store;
 pub mod faults;

@@ -63,13 +63,13 @@ pub const RELAXED: PutOptions = PutOptions {
 #[macro_export]
 macro_rules! object_store_contract {
     ($make:expr) => {
-        $crate::object_store_contract! { @all each $make }
+        $crate::object_store_contract! { @all [] $make }
     };
     (in_one_test $make:expr) => {
-        $crate::object_store_contract! { @all together $make }
+        $crate::object_store_contract! { @all [the_contract_holds] $make }
     };
-    (@all $how:ident $make:expr) => {
-        $crate::object_store_contract! { @$how $make =>
+    (@all $test:tt $make:expr) => {
+        $crate::contract_tests! { object_store $test $make =>
             putting::a_blob_comes_back_as_it_was_put,
             putting::a_body_may_arrive_in_pieces_of_any_size,
             putting::an_empty_body_makes_an_empty_blob,
@@ -134,34 +134,7 @@ macro_rules! object_store_contract {
         }
     };
     ($make:expr => $($clauses:tt)*) => {
-        $crate::object_store_contract! { @each $make => $($clauses)* }
-    };
-    (@together $make:expr => $($area:ident :: $clause:ident,)*) => {
-        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        async fn the_contract_holds() {
-            let mut clauses = Vec::new();
-            $(
-                let (store, keep) = $make;
-                let clause = tokio::spawn($crate::object_store::$area::$clause(store));
-                clauses.push((stringify!($clause), clause, keep));
-            )*
-            let mut broken = Vec::new();
-            for (name, clause, _keep) in clauses {
-                if clause.await.is_err() {
-                    broken.push(name);
-                }
-            }
-            assert!(broken.is_empty(), "these contract clauses failed: {broken:?}");
-        }
-    };
-    (@each $make:expr => $($area:ident :: $clause:ident,)*) => {
-        $(
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $clause() {
-                let (store, _keep) = $make;
-                $crate::object_store::$area::$clause(store).await;
-            }
-        )*
+        $crate::contract_tests! { object_store [] $make => $($clauses)* }
     };
 }
 
