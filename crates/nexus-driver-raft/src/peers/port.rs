@@ -35,6 +35,7 @@ use super::{
 use crate::credentials::{Credentials, MEMBERS, TUNNEL};
 use crate::error::{older_version, to_status};
 use crate::founding::id_of;
+use crate::group::Group;
 use crate::host::Host;
 use crate::log::PLACED_FORMAT;
 use crate::network::Envelope;
@@ -194,6 +195,14 @@ impl Port {
         Routes::new(joining).add_service(ZoneTransportServiceServer::with_interceptor(self, refuse))
     }
 
+    /// Makes a change in the root zone's group, and replies once it has taken effect.
+    async fn change(
+        &self,
+        change: impl Fn(&mut Group) -> Result<bool> + Clone + Send + 'static,
+    ) -> Reply<Nothing> {
+        reply(self.host.root.until(change).await.map(|()| Nothing {}))
+    }
+
     async fn admit(&self, ask: JoinRequest) -> Result<Welcome> {
         let credentials = self.identity.lock().credentials.clone();
         let nonce = credentials.check(&ask, &self.trust, self.clock.now())?;
@@ -344,23 +353,19 @@ impl ZoneTransportService for Port {
 
     async fn register_keys(&self, request: Request<Member>) -> Reply<Nothing> {
         let (new, caller) = (request.into_inner(), self.caller.clone());
-        let registered = self
-            .host
-            .root
-            .until(move |group| group.register_keys(&new, &caller));
-        reply(registered.await.map(|()| Nothing {}))
+        self.change(move |group| group.register_keys(&new, &caller))
+            .await
     }
 
     async fn rotate_keys(&self, request: Request<Rotation>) -> Reply<Nothing> {
         let number = request.get_ref().number;
-        let requested = self.host.root.until(move |group| group.rotate_keys(number));
-        reply(requested.await.map(|()| Nothing {}))
+        self.change(move |group| group.rotate_keys(number)).await
     }
 
     async fn drain(&self, _: Request<Nothing>) -> Reply<Nothing> {
-        let drained = self.host.root.until(|group| Ok(group.drain())).await;
+        let drained = self.change(|group| Ok(group.drain())).await;
         self.client_router.drain();
-        reply(drained.map(|()| Nothing {}))
+        drained
     }
 
     async fn get_status(&self, _: Request<Nothing>) -> Reply<Status> {
@@ -369,23 +374,11 @@ impl ZoneTransportService for Port {
 
     async fn remove(&self, request: Request<NodeId>) -> Reply<Nothing> {
         let id = request.get_ref().id;
-        reply(
-            self.host
-                .root
-                .until(move |group| group.remove(id))
-                .await
-                .map(|()| Nothing {}),
-        )
+        self.change(move |group| group.remove(id)).await
     }
 
     async fn transfer(&self, request: Request<NodeId>) -> Reply<Nothing> {
         let id = request.get_ref().id;
-        reply(
-            self.host
-                .root
-                .until(move |group| group.hand_over(Some(id)))
-                .await
-                .map(|()| Nothing {}),
-        )
+        self.change(move |group| group.hand_over(Some(id))).await
     }
 }
