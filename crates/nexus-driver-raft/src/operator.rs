@@ -147,11 +147,7 @@ impl Operator {
                 .with("cause", cause)
             })?;
         self.dialer.trust.learn(Membership {
-            members: status
-                .members
-                .iter()
-                .filter_map(|it| it.member.clone())
-                .collect(),
+            members: members_of(&status).cloned().collect(),
             ..Membership::default()
         });
         Ok(status)
@@ -162,12 +158,8 @@ impl Operator {
     /// `Unavailable` if the local member is not running.
     pub async fn status(&self) -> Result<ClusterStatus> {
         let mut status = self.own_status().await?;
-        let leader = status
-            .members
-            .iter()
-            .filter_map(|one| one.member.clone())
-            .find(|member| member.id == status.leader);
-        if let Some(leader) = leader
+        let leader = members_of(&status).find(|member| member.id == status.leader);
+        if let Some(leader) = leader.cloned()
             && let Ok(theirs) = self.status_at(&leader.address, leader.id).await
         {
             status = theirs;
@@ -404,22 +396,20 @@ impl Operator {
     }
 }
 
+fn members_of(status: &Status) -> impl Iterator<Item = &wire::Member> {
+    status.members.iter().filter_map(|one| one.member.as_ref())
+}
+
 /// Returns the members' addresses, with the leader's first.
 fn addresses(status: &Status) -> Vec<String> {
-    let mut members: Vec<_> = status
-        .members
-        .iter()
-        .filter_map(|one| one.member.clone())
-        .collect();
+    let mut members: Vec<_> = members_of(status).cloned().collect();
     members.sort_by_key(|member| member.id != status.leader);
     members.into_iter().map(|member| member.address).collect()
 }
 
 fn find(status: &Status, node: &str) -> Result<NodeId> {
-    let mut members = status.members.iter().filter_map(|one| one.member.as_ref());
-    let member = members
-        .find(|member| member.address == node || shown(member.id).eq_ignore_ascii_case(node));
-    member
+    members_of(status)
+        .find(|member| member.address == node || shown(member.id).eq_ignore_ascii_case(node))
         .map(|member| NodeId { id: member.id })
         .ok_or_else(|| {
             Error::not_found(
