@@ -18,7 +18,7 @@
 //! Rows are committed without a flush, and callers that need them durable call
 //! [`sync`](Index::sync). Nothing depends on a pack until its rows are durable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -225,17 +225,17 @@ impl Index {
         rows.iter().map(pack).collect()
     }
 
-    /// Returns the number of bytes in use in each pack. Zero means that none of the pack's blobs is
-    /// in use.
-    pub(crate) async fn bytes_in_use(&self) -> Result<Vec<(PackId, u64)>> {
-        let rows = self.rows(KeyRange::prefix(&b"l"[..]), usize::MAX).await?;
-        let pack = |entry: &Entry| {
-            Ok((
-                PackId(number(&entry.key[1..])?),
-                number(&entry.value.bytes)?,
-            ))
-        };
-        rows.iter().map(pack).collect()
+    /// Returns all packs, each with its number of bytes in use. Zero means that none of the pack's
+    /// blobs is in use.
+    pub(crate) async fn bytes_in_use(&self) -> Result<Vec<(PackRow, u64)>> {
+        // Read the packs first. An indexed pack can lose blobs but never gains any.
+        let packs = self.packs().await?;
+        let mut used = HashMap::new();
+        for row in self.rows(KeyRange::prefix(&b"l"[..]), usize::MAX).await? {
+            used.insert(PackId(number(&row.key[1..])?), number(&row.value.bytes)?);
+        }
+        let with_use = |pack: PackRow| (pack, used.get(&pack.id).copied().unwrap_or(0));
+        Ok(packs.into_iter().map(with_use).collect())
     }
 
     pub(crate) async fn set_pack(&self, pack: PackId, state: PackState, bytes: u64) -> Result<()> {

@@ -1,19 +1,21 @@
 //! Scrubbing, which removes deleted blobs from the remote store immediately. The sweeper, in
 //! contrast, waits until more than half of a pack is unused.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use nexus_kernel::Result;
 
 use crate::driver::Core;
 use crate::error::not_uploaded;
-use crate::index::{PackRow, PackState};
+use crate::index::PackState;
 
 impl Core {
     pub(crate) async fn scrub(&self) -> Result<Vec<String>> {
         self.sync().await?;
         self.finish_uploads().await?;
-        let stale = self.packs_with_dead_blobs().await?;
+        let mut stale = self.index.bytes_in_use().await?;
+        // Only these packs may hold deleted blobs.
+        stale.retain(|(pack, used)| pack.state != PackState::Whole || *used < pack.bytes);
         for (pack, _) in stale.iter().filter(|(_, used)| *used > 0) {
             self.repack(pack).await?;
             // Upload after each pack, so that the copies of its blobs fit on the local disk.
@@ -49,16 +51,5 @@ impl Core {
             Some(Ok(_slots)) => Ok(()),
             _ => Err(not_uploaded(self.config.patience)),
         }
-    }
-
-    /// Returns the packs that may hold deleted blobs, each with its number of bytes in use.
-    async fn packs_with_dead_blobs(&self) -> Result<Vec<(PackRow, u64)>> {
-        let packs = self.index.packs().await?;
-        let used: HashMap<_, _> = self.index.bytes_in_use().await?.into_iter().collect();
-        Ok(packs
-            .into_iter()
-            .map(|pack| (pack, used.get(&pack.id).copied().unwrap_or(0)))
-            .filter(|(pack, used)| pack.state != PackState::Whole || *used < pack.bytes)
-            .collect())
     }
 }

@@ -1,7 +1,6 @@
 //! The sweeper, a background task that deletes unused packs and repacks the remaining blobs of
 //! mostly unused packs.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use nexus_kernel::Result;
@@ -22,12 +21,8 @@ pub(crate) async fn run(core: Arc<Core>) {
 
 impl Core {
     pub(crate) async fn sweep(&self) -> Result<()> {
-        // Read the packs first. An indexed pack can lose blobs but never gains any.
-        let packs = self.index.packs().await?;
-        let used: HashMap<_, _> = self.index.bytes_in_use().await?.into_iter().collect();
         let mut dead = Vec::new();
-        for pack in packs {
-            let used = used.get(&pack.id).copied().unwrap_or(0);
+        for (pack, used) in self.index.bytes_in_use().await? {
             match pack.state {
                 _ if self.is_protected(pack.id) => {}
                 PackState::Unreadable => {}
