@@ -261,12 +261,7 @@ impl ServedZone {
         else {
             return;
         };
-        let closing = self.app.closing.clone();
-        tokio::spawn(async move {
-            let zones = ServedZones::new(root, zones);
-            closing
-                .run_until_cancelled(backups.run_schedule(&zones))
-                .await;
-        });
+        let zones = ServedZones::new(root, zones);
+        self.spawn_until_closing(async move { backups.run_schedule(&zones).await });
     }
 }

@@ -18,11 +18,10 @@ use nexus_services::rates::Rates;
 use nexus_services::zones::ListedZone;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::errors::{moving, offered, stopping};
-use crate::handles::SWEEP_EVERY;
 use crate::zones::{Owner, Registry};
 use crate::{App, Replicas, ServedZone, Services, ZoneHost, Zones};
 
@@ -119,14 +118,7 @@ impl MemberZones {
         if let Some(replicas) = &self.replicas {
             replicas.start(owner.clone());
         }
-        let handles = async {
-            loop {
-                sleep(SWEEP_EVERY).await;
-                for zone in self.open.served() {
-                    zone.handles.sweep().await;
-                }
-            }
-        };
+        let handles = ServedZone::sweep_handles(|| self.open.served(), CancellationToken::new());
         let mounts = ServedZone::reconcile_mounts(|| self.open.served());
         tokio::join!(
             self.recheck_root_keys(),

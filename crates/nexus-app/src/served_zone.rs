@@ -22,7 +22,6 @@ use crate::jobs::Scheduler;
 use crate::local::Local;
 use crate::observability::ZoneGauges;
 use crate::sandboxes::ForWorkflows;
-use crate::zones::Owner;
 use crate::{App, Gauges, Services, Zones};
 
 /// A zone with its services. Clones share one state.
@@ -134,51 +133,47 @@ impl ServedZone {
         if let Some(zones) = &self.services.zones
             && let Some(replicas) = &zones.replicas
         {
-            replicas.start(Owner::Root(self.clone(), Arc::clone(zones)));
+            replicas.start(zones.owner(self));
         }
         self.start_automation();
         if let Some(zones) = &self.services.zones {
             tokio::spawn(Arc::clone(zones).open_all(self.clone()));
             if zones.opens_on_demand() {
-                let waking = Owner::Root(self.clone(), Arc::clone(zones)).keep_awake();
-                tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(waking));
+                self.spawn_until_closing(zones.owner(self).keep_awake());
             }
             if self.services.member.is_none() {
-                let measuring = Owner::Root(self.clone(), Arc::clone(zones)).measure_lag();
-                tokio::spawn(
-                    self.app
-                        .closing
-                        .clone()
-                        .run_until_cancelled_owned(measuring),
-                );
+                self.spawn_until_closing(zones.owner(self).measure_lag());
             }
             self.start_backups();
         }
         self.start_closing_idle_zones();
         self.start_sweeping_handles(stopped);
         let root = self.clone();
-        let reconciling = Self::reconcile_mounts(move || {
-            let others = root.services.zones.iter().flat_map(|zones| zones.served());
-            others.chain([root.clone()]).collect()
-        });
-        tokio::spawn(
-            self.app
-                .closing
-                .clone()
-                .run_until_cancelled_owned(reconciling),
-        );
+        self.spawn_until_closing(Self::reconcile_mounts(move || root.with_owned_zones()));
+    }
+
+    /// Runs `work` in the background until the zone closes.
+    pub(crate) fn spawn_until_closing(&self, work: impl Future<Output: Send> + Send + 'static) {
+        tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(work));
+    }
+
+    /// Returns the open zones that this zone owns, followed by itself.
+    fn with_owned_zones(&self) -> Vec<Self> {
+        let others = self.services.zones.iter().flat_map(|it| it.open.served());
+        others.chain([self.clone()]).collect()
     }
 
     /// Starts closing the handles whose lease has expired, until `stopped` is cancelled.
     pub fn start_sweeping_handles(&self, stopped: CancellationToken) {
-        tokio::spawn(self.clone().sweep_handles(stopped));
+        let root = self.clone();
+        let open = move || root.with_owned_zones();
+        tokio::spawn(Self::sweep_handles(open, stopped));
     }
 
     /// Starts ending the changes across zones that their coordinator has left.
     pub fn start_resolving_parts(&self) {
         if let Ok(site) = self.site() {
-            let closing = self.app.closing.clone();
-            tokio::spawn(closing.run_until_cancelled_owned(site.resolve_parts()));
+            self.spawn_until_closing(site.resolve_parts());
         }
     }
 
@@ -186,8 +181,7 @@ impl ServedZone {
     /// reads.
     pub fn start_closing_idle_zones(&self) {
         if let Some(zones) = &self.services.zones {
-            let closing = Owner::Root(self.clone(), Arc::clone(zones)).close_idle();
-            tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(closing));
+            self.spawn_until_closing(zones.owner(self).close_idle());
         }
     }
 
@@ -203,15 +197,13 @@ impl ServedZone {
         }
     }
 
-    async fn sweep_handles(self, stopped: CancellationToken) {
+    pub(crate) async fn sweep_handles(open: impl Fn() -> Vec<Self>, stopped: CancellationToken) {
         while stopped
             .run_until_cancelled(tokio::time::sleep(SWEEP_EVERY))
             .await
             .is_some()
         {
-            self.handles.sweep().await;
-            let others = self.services.zones.as_deref().map(Zones::served);
-            for zone in others.unwrap_or_default() {
+            for zone in open() {
                 zone.handles.sweep().await;
             }
         }
@@ -223,12 +215,7 @@ impl ServedZone {
         if let Ok(site) = self.site() {
             site.attach_mechanisms();
             if self.is_root() {
-                tokio::spawn(
-                    self.app
-                        .closing
-                        .clone()
-                        .run_until_cancelled_owned(site.keep_in_touch()),
-                );
+                self.spawn_until_closing(site.keep_in_touch());
             }
         }
         if let Some(jobs) = &self.services.jobs {

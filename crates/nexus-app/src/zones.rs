@@ -183,7 +183,7 @@ impl Zones {
         self.host.is_replicated() && self.cluster.is_none()
     }
 
-    fn owner(self: &Arc<Self>, root: &ServedZone) -> Owner {
+    pub(crate) fn owner(self: &Arc<Self>, root: &ServedZone) -> Owner {
         Owner::Root(root.clone(), Arc::clone(self))
     }
 
@@ -265,11 +265,6 @@ impl Zones {
     /// Counts a request against the rate limit of its zone.
     pub(crate) fn admit(&self, name: &str) -> Result<()> {
         self.open.admit(&*self.list.find(name)?)
-    }
-
-    /// Returns the zones that are open.
-    pub(crate) fn served(&self) -> Vec<ServedZone> {
-        self.open.served()
     }
 
     /// Returns the largest share of its quota of files, bytes or storage that an open zone uses.
