@@ -13,7 +13,7 @@ use nexus_services::zones::{Holder, ListedZone, Voter};
 
 use crate::errors::moving;
 use crate::member::MemberZones;
-use crate::site_groups::HolderCall;
+use crate::site_groups::{HolderCall, SiteGroups};
 use crate::{OpenZone, Zones};
 
 /// How a site gets its replica.
@@ -22,6 +22,23 @@ pub(super) enum Origin {
     Founded(SiteId),
     /// It joins with this token, and as a witness if the flag is set.
     Joined(String, bool),
+}
+
+impl Origin {
+    pub(super) fn voter(&self) -> Voter {
+        match self {
+            Self::Joined(_, true) => Voter::Witness,
+            _ => Voter::Replica,
+        }
+    }
+
+    /// Founds or joins the group with the stores of `zone`.
+    pub(super) async fn begin(&self, groups: &dyn SiteGroups, zone: &ListedZone) -> Result<()> {
+        match self {
+            Self::Founded(own) => groups.found(zone, *own).await,
+            Self::Joined(token, is_witness) => groups.join(zone, token, *is_witness).await,
+        }
+    }
 }
 
 impl Zones {
@@ -49,18 +66,14 @@ impl Zones {
             node: member.id,
             is_returning: false,
         });
-        staged.voter = Some(match origin {
-            Origin::Joined(_, true) => Voter::Witness,
-            _ => Voter::Replica,
-        });
-        let prepared = match origin {
-            Origin::Founded(own) => match member.copy_zone(zone, &staged).await {
-                Ok(()) => groups.found(&staged, own).await,
-                failed => failed,
-            },
-            Origin::Joined(token, is_witness) => groups.join(&staged, &token, is_witness).await,
+        staged.voter = Some(origin.voter());
+        let prepared = async {
+            if let Origin::Founded(_) = origin {
+                member.copy_zone(zone, &staged).await?;
+            }
+            origin.begin(&**groups, &staged).await
         };
-        let swapped = match prepared {
+        let swapped = match prepared.await {
             Ok(()) => self.list.swap(&who, &staged, &request).await,
             Err(error) => Err(error.to_not_applied()),
         };

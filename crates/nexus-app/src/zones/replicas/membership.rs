@@ -49,8 +49,7 @@ const OUTWARD_SERVICES: [&str; 8] = [
 ];
 
 enum Conversion {
-    Found(SiteId),
-    Join { token: String, own: SiteInfo },
+    Share(Origin),
     Detach,
     Release,
 }
@@ -106,11 +105,7 @@ impl Zones {
         root.app.zone.raise_format_for_replicas().await?;
         if let Some((member, _)) = &self.cluster {
             return match how {
-                Conversion::Found(own) => self.hold(member, &zone, Origin::Founded(own)).await,
-                Conversion::Join { token, own } => {
-                    self.hold(member, &zone, Origin::Joined(token, own.is_witness))
-                        .await
-                }
+                Conversion::Share(origin) => self.hold(member, &zone, origin).await,
                 Conversion::Detach => self.take_back(member, &zone).await,
                 Conversion::Release => {
                     self.list.relist(&name, |it| it.is_confined = false).await?;
@@ -123,17 +118,9 @@ impl Zones {
         self.open.close_when_unused(&name).await;
         replicas.routes.lock().remove(&name);
         let voter = match how {
-            Conversion::Found(own) => groups
-                .found(&zone, own)
-                .await
-                .map(|()| Some(Voter::Replica))?,
-            Conversion::Join { token, own } => {
-                groups.join(&zone, &token, own.is_witness).await?;
-                Some(if own.is_witness {
-                    Voter::Witness
-                } else {
-                    Voter::Replica
-                })
+            Conversion::Share(origin) => {
+                origin.begin(&**groups, &zone).await?;
+                Some(origin.voter())
             }
             Conversion::Release => None,
             Conversion::Detach => groups.detach(&zone).await.map(|()| None)?,
@@ -315,8 +302,8 @@ impl Consensus for Replicas {
             return Ok(());
         }
         self.check(zone).await?;
-        let own = self.own_site(zone).await?;
-        self.convert(zone, Conversion::Found(own.id)).await?;
+        let origin = Origin::Founded(self.own_site(zone).await?.id);
+        self.convert(zone, Conversion::Share(origin)).await?;
         self.catch_up(zone).await
     }
 
@@ -328,7 +315,8 @@ impl Consensus for Replicas {
             let own = self.own_site(zone).await?;
             let token = self.link(zone)?.send(via, vec![INVITE].into()).await?;
             let token = String::from_utf8_lossy(&token).into_owned();
-            self.convert(zone, Conversion::Join { token, own }).await?;
+            let origin = Origin::Joined(token, own.is_witness);
+            self.convert(zone, Conversion::Share(origin)).await?;
         }
         match self
             .at_holder(zone, HolderCall::AwaitVote, Bytes::new())
