@@ -7,14 +7,14 @@ use async_trait::async_trait;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use nexus_api::{
     BackupInfo, BackupStatus, CheckBackup, CollectGarbage, CreateBackup, ImportZone, ListBackups,
-    PruneBackups, PrunedBackups, ROOT_ZONE, RestoreReport, RestoreZone,
+    PruneBackups, PrunedBackups, ROOT_ZONE, RestoreReport, RestoreZone, ask,
 };
 use nexus_archive::{BlobName, Progress};
 use nexus_client::Client;
 use nexus_federation::{MEMBER_CALLER_HEADER, member_caller};
 use nexus_fs::{ExportOptions, Session};
 use nexus_kernel::{ByteStream, Error, Result};
-use nexus_service_api::Context;
+use nexus_service_api::{Context, Principal};
 use nexus_services::zones::ListedZone;
 
 use crate::ServedZone;
@@ -117,26 +117,14 @@ impl ServedZones {
         Ok(holding(archive, open_zone))
     }
 
-    /// Exports a zone as an archive that can be imported as `name`. Only an archive for the zone
-    /// itself has its secrets.
-    pub(crate) async fn export_as(&self, zone: &str, name: &str) -> Result<ByteStream> {
+    /// Imports the archive of a zone as the zone `to`.
+    pub(crate) async fn copy(&self, zone: &str, to: &str, replace: bool) -> Result<()> {
         let open_zone = self.enter(zone).await?.1;
-        // An archive names the zone of the caller who exported it.
-        let system = nexus_service_api::Principal::system();
-        let who = Context::new(Arc::new(nexus_service_api::Principal {
-            zone: name.to_owned(),
-            ..system
-        }));
-        let files = open_zone
-            .as_ref()
-            .map_or(&self.root, |it| &it.zone)
-            .files(who);
-        let archive = files
-            .export_zone(ExportOptions {
-                secrets: name == zone,
-            })
-            .await?;
-        Ok(holding(archive, open_zone))
+        let source = open_zone.as_ref().map_or(&self.root, |it| &it.zone);
+        let archive = holding(source.export_as(to).await?, open_zone);
+        let (who, name) = (Context::system(), to.to_owned());
+        let request = ask!(ImportZone { name, replace });
+        self.import(&who, request, archive).await.map(drop)
     }
 
     /// Exports the remainder of an archive from `progress` onwards, with the given blobs.
@@ -239,6 +227,19 @@ fn holding(archive: ByteStream, open_zone: Option<OpenZone>) -> ByteStream {
 }
 
 impl ServedZone {
+    /// Exports this zone as an archive that can be imported as `name`. Only an archive for the zone
+    /// itself has its secrets.
+    pub(crate) async fn export_as(&self, name: &str) -> Result<ByteStream> {
+        // An archive names the zone of the caller who exported it.
+        let who = Principal {
+            zone: name.to_owned(),
+            ..Principal::system()
+        };
+        let files = self.files(Context::new(Arc::new(who)));
+        let secrets = name == self.app.zone_id;
+        files.export_zone(ExportOptions { secrets }).await
+    }
+
     /// Returns the backup service and the zones. Only administrators of the root zone are allowed.
     pub(crate) async fn backups(&self, who: &Context) -> Result<(Arc<dyn Backups>, ServedZones)> {
         let (root, zones) = self.zones()?;

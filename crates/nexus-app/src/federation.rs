@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_api::{CreateZone, DestroyZone, ImportZone, NewKey, ROOT_ZONE, ask};
+use nexus_api::{CreateZone, DestroyZone, NewKey, ROOT_ZONE, ask};
 use nexus_client::Client;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_federation::mechanisms::Mechanisms;
@@ -263,21 +263,9 @@ impl Node for Neighbours {
     /// A restore skips revisions, so the zone is restored from its own archive.
     async fn skip_revisions(&self, name: &str) -> Result<()> {
         let (root, zones) = self.zone.zones()?;
-        let zones = ServedZones::new(root, zones);
         // The restore needs the zone here, and a move would interrupt the export.
-        zones.zones.enter(&zones.root, name, None).await?;
-        let request = ask!(ImportZone {
-            name: name.to_owned(),
-            replace: true
-        });
-        zones
-            .import(
-                &Context::system(),
-                request,
-                zones.export_as(name, name).await?,
-            )
-            .await
-            .map(drop)
+        zones.enter(&root, name, None).await?;
+        ServedZones::new(root, zones).copy(name, name, true).await
     }
 
     async fn destroy_zone(&self, name: &str) -> Result<()> {
@@ -348,16 +336,6 @@ impl Node for Neighbours {
 
     async fn copy_zone(&self, name: &str, to: &str) -> Result<()> {
         let (root, zones) = self.zone.zones()?;
-        let (zones, request) = (
-            ServedZones::new(root, zones),
-            ask!(ImportZone {
-                name: to.to_owned()
-            }),
-        );
-        let archive = zones.export_as(name, to).await?;
-        zones
-            .import(&Context::system(), request, archive)
-            .await
-            .map(drop)
+        ServedZones::new(root, zones).copy(name, to, false).await
     }
 }

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_api::{ImportZone, ask};
 use nexus_federation::mechanisms::SiteId;
-use nexus_fs::ExportOptions;
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::{Context, Principal};
+use nexus_service_api::Context;
 use nexus_services::zones::{Holder, ListedZone, Voter};
 
 use crate::errors::moving;
@@ -150,13 +149,7 @@ impl MemberZones {
         let host = &self.open.host;
         let source = self.adopt(zone, host.open(zone).await)?;
         let copying = async {
-            // An archive names the zone of the caller who exported it.
-            let who = Principal {
-                zone: zone.name.clone(),
-                ..Principal::system()
-            };
-            let files = source.files(Context::new(Arc::new(who)));
-            let archive = files.export_zone(ExportOptions { secrets: true }).await?;
+            let archive = source.export_as(&zone.name).await?;
             let report = host.import(staged, &zone.name, archive, None).await?;
             if let Some(problem) = report.problems.first() {
                 let message = "the zone is damaged, so it was not shared; run `nexus verify`";
