@@ -121,8 +121,7 @@ pub trait ZoneHost: Send + Sync + 'static {
 #[derive(nexus_macros::SendSync)]
 pub struct Zones {
     list: Arc<ZoneList>,
-    host: Arc<dyn ZoneHost>,
-    /// In a cluster it provides only the locks, because the members open the zones.
+    /// In a cluster it provides only the host and the locks, because the members open the zones.
     pub(crate) open: Registry,
     cluster: Option<(Arc<MemberZones>, Arc<Coordinator>)>,
     /// Present if this node can hold replicas of zones that span sites.
@@ -135,11 +134,9 @@ impl Zones {
     /// Creates the registry with all zones closed.
     #[must_use]
     pub fn new(list: ZoneList, host: Arc<dyn ZoneHost>, rates: Arc<Rates>) -> Self {
-        let open = Registry::new(Arc::clone(&host), rates);
         Self {
             list: Arc::new(list),
-            host,
-            open,
+            open: Registry::new(host, rates),
             cluster: None,
             replicas: None,
         }
@@ -155,14 +152,9 @@ impl Zones {
         let coordinator =
             Coordinator::open(term, Arc::new(member.as_nodes()), member.policy).await?;
         let Registry { host, rates, .. } = &member.open;
-        let (open, host) = (
-            Registry::new(Arc::clone(host), Arc::clone(rates)),
-            Arc::clone(host),
-        );
         Ok(Self {
             list,
-            host,
-            open,
+            open: Registry::new(Arc::clone(host), Arc::clone(rates)),
             cluster: Some((member, coordinator)),
             replicas: None,
         })
@@ -180,7 +172,7 @@ impl Zones {
 
     /// Returns whether the root zone must open the zones that have background work.
     pub(crate) fn opens_on_demand(&self) -> bool {
-        self.host.is_replicated() && self.cluster.is_none()
+        self.open.host.is_replicated() && self.cluster.is_none()
     }
 
     pub(crate) fn owner(self: &Arc<Self>, root: &ServedZone) -> Owner {
@@ -199,7 +191,7 @@ impl Zones {
     /// crash left half created or half destroyed.
     pub(crate) async fn open_all(self: Arc<Self>, root: ServedZone) {
         let mut all = self.list.all();
-        all.retain(|zone| zone.destroyed || zone.unfinished || !self.host.is_replicated());
+        all.retain(|zone| zone.destroyed || zone.unfinished || !self.open.host.is_replicated());
         if let Some(jobs) = &root.services.jobs {
             all.retain(|zone| !zone.is_staged() || !jobs.imports_into(&zone.id));
         }
@@ -295,10 +287,11 @@ impl Zones {
         run_to_completion(async move {
             let _guard = self.open.lock(&request.name).await;
             self.list.permit_life_cycle(&who).await?;
-            self.host.check_room()?;
+            let host = &self.open.host;
+            host.check_room()?;
             let zone = self
                 .list
-                .begin(&who, request, self.host.bucket(), self.host.is_replicated())
+                .begin(&who, request, host.bucket(), host.is_replicated())
                 .await?;
             self.publish().await?;
             let key = match &self.cluster {
@@ -436,7 +429,7 @@ impl Zones {
         if let (Some((member, _)), false) = (&self.cluster, zone.destroyed) {
             member.close_at_leader(&zone.id).await;
         }
-        self.host.erase(zone).await?;
+        self.open.host.erase(zone).await?;
         self.list.forget(zone).await?;
         self.publish().await
     }

@@ -77,12 +77,13 @@ impl Zones {
                      restore it again if necessary",
                 )
             })?;
-            if !staged.unfinished && self.host.can_resume_import(&staged).await? {
+            if !staged.unfinished && self.open.host.can_resume_import(&staged).await? {
                 tracing::info!(zone = request.name, "resuming a partial import");
                 return job.save(&id).await.map(|()| staged);
             }
         }
-        let staged = self.list.stage(who, request, self.host.bucket()).await?;
+        let bucket = self.open.host.bucket();
+        let staged = self.list.stage(who, request, bucket).await?;
         job.save(&staged.id).await?;
         if let Some(id) = earlier {
             self.abandon_staged(id).await;
@@ -148,7 +149,8 @@ impl Zones {
     ) -> Result<RestoreReport> {
         let _stays_here = present.as_ref().map(|open| open.zone.requests.hold());
         let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
-        let report = self.host.import(staged, name, archive, replaced).await?;
+        let host = &self.open.host;
+        let report = host.import(staged, name, archive, replaced).await?;
         if let Some(site) = &report.site {
             check_label("site", site)?;
             if self.list.find(name).is_ok_and(|it| it.site != report.site) {
@@ -166,10 +168,10 @@ impl Zones {
             )
             .with("problem", problem));
         }
-        if self.host.is_replicated() {
+        if host.is_replicated() {
             self.list.announce(who, staged).await?;
             self.publish().await?;
-            self.host.replicate(staged).await?;
+            host.replicate(staged).await?;
         }
         Ok(report)
     }
