@@ -58,8 +58,7 @@ impl ServedZone {
     /// Waits for a limited time until the mode of another zone is no longer being changed.
     #[doc(hidden)]
     pub async fn await_mode(&self, zone: &str) {
-        let root = self.root();
-        if let Some(root) = &root.as_ref().unwrap_or(self).services.federation
+        if let Some(root) = &self.root_or_self().services.federation
             && root.is_changing_mode(zone)
             && timeout(HOLD_MAX, root.await_mode(zone)).await.is_err()
         {

@@ -142,7 +142,7 @@ impl ServedZone {
 
 impl Neighbours {
     async fn enter(&self, name: &str, level: Option<ConsistencyLevel>) -> Result<Option<Site>> {
-        let root = self.zone.root().unwrap_or_else(|| self.zone.clone());
+        let root = self.zone.root_or_self();
         let open = match &self.zone.services.member {
             Some(member) => member.bring(name).await?,
             None if name != ROOT_ZONE => root.zones()?.1.enter(&root, name, level).await?,
@@ -288,7 +288,7 @@ impl Node for Neighbours {
     }
 
     fn fingerprint(&self) -> Option<String> {
-        let root = self.zone.root().unwrap_or_else(|| self.zone.clone());
+        let root = self.zone.root_or_self();
         root.services
             .tls
             .as_ref()

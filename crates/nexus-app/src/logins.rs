@@ -29,7 +29,7 @@ impl ServedZone {
                 answer => answer,
             };
         }
-        let (root, zones) = self.root().as_ref().unwrap_or(self).zones()?;
+        let (root, zones) = self.root_or_self().zones()?;
         if home == ROOT_ZONE {
             return root.services.people()?.browser_login(request).await;
         }

@@ -237,6 +237,11 @@ impl ServedZone {
         self.root.as_ref()?.upgrade().map(Self)
     }
 
+    /// Returns the root zone if it owns this zone, and otherwise this zone.
+    pub(crate) fn root_or_self(&self) -> Self {
+        self.root().unwrap_or_else(|| self.clone())
+    }
+
     /// Returns whether this is the root zone.
     #[must_use]
     pub fn is_root(&self) -> bool {
@@ -287,8 +292,7 @@ impl ServedZone {
 
     /// Returns whether the zone has state that exists only on this node, and ends when it closes.
     pub(crate) fn has_local_work(&self) -> bool {
-        let root = self.root();
-        let sandboxes = &root.as_ref().unwrap_or(self).services.sandboxes;
+        let sandboxes = &self.root_or_self().services.sandboxes;
         sandboxes
             .as_ref()
             .is_some_and(|all| all.has_any_in(&self.app.zone_id))
@@ -322,7 +326,7 @@ impl ServedZone {
                  admin key of the root zone, without --zone",
             ));
         }
-        let root = self.root().unwrap_or_else(|| self.clone());
+        let root = self.root_or_self();
         let zones = offered(
             root.services.zones.clone(),
             "this server has only one zone; run a node to use several",

@@ -49,7 +49,7 @@ fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
     if let Some(federation) = &zone.services.federation {
         federation.check_not_confined()?;
     }
-    let root = zone.root().unwrap_or_else(|| zone.clone());
+    let root = zone.root_or_self();
     let sandboxes = crate::errors::offered(
         root.services.sandboxes.clone(),
         "sandboxes are disabled, because they run code on the node's machine; enable them \

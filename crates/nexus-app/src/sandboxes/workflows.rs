@@ -44,7 +44,7 @@ impl<F: Fn() -> Option<ServedZone> + Send + Sync + 'static> Sandbox for ForWorkf
 }
 
 fn offered(shared: &ServedZone) -> Result<Arc<Sandboxes>> {
-    let root = shared.root().unwrap_or_else(|| shared.clone());
+    let root = shared.root_or_self();
     let is_for_zone =
         |all: &Arc<Sandboxes>| all.least < Rights::Admin || shared.app.zone_id == ROOT_ZONE;
     root.services

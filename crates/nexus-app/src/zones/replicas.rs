@@ -254,14 +254,8 @@ impl ServedZone {
         if let Some(member) = &self.services.member {
             return member.replicas.clone();
         }
-        self.root()
-            .as_ref()
-            .unwrap_or(self)
-            .services
-            .zones
-            .as_ref()?
-            .replicas
-            .clone()
+        let root = self.root_or_self();
+        root.services.zones.as_ref()?.replicas.clone()
     }
 
     /// Refuses what would lead out of a zone that has replicas at other sites.
