@@ -197,12 +197,18 @@ impl MemberZones {
     }
 
     pub(crate) fn held_zones(&self) -> Vec<String> {
+        self.names_where(|it| self.holds(it))
+    }
+
+    fn names_where(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<String> {
         let table = self.table.borrow();
-        table
-            .entries()
-            .filter(|it| self.holds(it))
-            .map(|it| it.zone.name.clone())
-            .collect()
+        let wanted = table.entries().filter(|it| is_wanted(it));
+        wanted.map(|it| it.zone.name.clone()).collect()
+    }
+
+    /// Returns whether the table has a zone of this name that passes `test`.
+    fn has_entry(&self, name: &str, test: impl FnOnce(&Entry) -> bool) -> bool {
+        self.table.borrow().find(name).is_some_and(test)
     }
 
     /// Returns the version of this member's placement table.
@@ -241,27 +247,18 @@ impl MemberZones {
     /// Returns whether this member's table says that it serves a zone.
     #[must_use]
     pub fn serves(&self, name: &str) -> bool {
-        self.table
-            .borrow()
-            .find(name)
-            .is_some_and(|it| self.leads(it) && !it.zone.unfinished)
+        self.has_entry(name, |it| self.leads(it) && !it.zone.unfinished)
     }
 
     /// Returns whether the writes of a zone must wait, because its sites are changing its mode.
     #[must_use]
     pub fn is_frozen(&self, name: &str) -> bool {
-        self.table
-            .borrow()
-            .find(name)
-            .is_some_and(|it| it.zone.is_frozen)
+        self.has_entry(name, |it| it.zone.is_frozen)
     }
 
     /// Returns whether the other sites of a zone have removed this cluster.
     pub(crate) fn is_site_removed(&self, name: &str) -> bool {
-        self.table
-            .borrow()
-            .find(name)
-            .is_some_and(|it| it.zone.is_site_removed)
+        self.has_entry(name, |it| it.zone.is_site_removed)
     }
 
     /// Waits for a limited time until a zone is not [frozen](Self::is_frozen).
@@ -286,12 +283,7 @@ impl MemberZones {
     }
 
     pub(crate) fn zone_names(&self) -> Vec<String> {
-        let table = self.table.borrow();
-        table
-            .entries()
-            .filter(|it| !it.zone.unfinished)
-            .map(|it| it.zone.name.clone())
-            .collect()
+        self.names_where(|it| !it.zone.unfinished)
     }
 
     /// Counts a request against the rate limit of its zone.

@@ -143,12 +143,7 @@ impl MemberZones {
     }
 
     fn knows(&self, name: &str) -> bool {
-        name == ROOT_ZONE
-            || self
-                .table
-                .borrow()
-                .find(name)
-                .is_some_and(|it| !it.zone.unfinished)
+        name == ROOT_ZONE || self.has_entry(name, |it| !it.zone.unfinished)
     }
 
     async fn until_lost(&self, name: &str) {
