@@ -149,15 +149,13 @@ impl MemberZones {
     /// Asks the present leader of a zone for the holder of one of its keys or tokens.
     pub async fn authenticate_in(self: Arc<Self>, zone: &str, secret: &str) -> Result<Principal> {
         let call = ZoneCall::Authenticate(secret.to_owned());
-        from_json(&self.call_zone(zone, call, Bytes::new()).await?)
-            .map(SentPrincipal::into_principal)
+        Ok(SentPrincipal::into_principal(self.ask(zone, call).await?))
     }
 
     /// Asks the present leader of a zone who holds an S3 credential.
     pub async fn s3_holder_in(self: Arc<Self>, zone: &str, access_key: &str) -> Result<Principal> {
         let call = ZoneCall::S3Holder(access_key.to_owned());
-        from_json(&self.call_zone(zone, call, Bytes::new()).await?)
-            .map(SentPrincipal::into_principal)
+        Ok(SentPrincipal::into_principal(self.ask(zone, call).await?))
     }
 
     /// Asks the present leader of a zone to create or end a browser's login.
@@ -166,8 +164,7 @@ impl MemberZones {
         zone: &str,
         request: LoginRequest,
     ) -> Result<LoginSecret> {
-        let call = ZoneCall::BrowserLogin(request);
-        from_json(&self.call_zone(zone, call, Bytes::new()).await?)
+        self.ask(zone, ZoneCall::BrowserLogin(request)).await
     }
 
     /// Drains a member until it is restarted, and waits until others lead its zones.
@@ -346,16 +343,13 @@ impl MemberZones {
         }
     }
 
-    async fn call_root<T: DeserializeOwned>(self: &Arc<Self>, call: RootCall) -> Result<T> {
-        from_json(
-            &self
-                .call_zone(ROOT_ZONE, ZoneCall::Root(call), Bytes::new())
-                .await?,
-        )
+    /// Makes a call that has no payload, and whose result is JSON.
+    async fn ask<T: DeserializeOwned>(self: &Arc<Self>, zone: &str, call: ZoneCall) -> Result<T> {
+        from_json(&self.call_zone(zone, call, Bytes::new()).await?)
     }
 
     pub(super) async fn call_and_catch_up(self: &Arc<Self>, call: RootCall) -> Result<()> {
-        let version = self.call_root(call).await?;
+        let version = self.ask(ROOT_ZONE, ZoneCall::Root(call)).await?;
         self.catch_up(version)
             .await
             .map_err(|it| in_zone(ROOT_ZONE, &it))
@@ -393,8 +387,8 @@ impl MemberZones {
     }
 
     pub(crate) async fn bearer_in_root(self: &Arc<Self>, of: Voucher) -> Result<Option<Principal>> {
-        let answer = self.call_zone(ROOT_ZONE, ZoneCall::Bearer(of), Bytes::new());
-        Ok(from_json::<Option<_>>(&answer.await?)?.map(SentPrincipal::into_principal))
+        let who: Option<SentPrincipal> = self.ask(ROOT_ZONE, ZoneCall::Bearer(of)).await?;
+        Ok(who.map(SentPrincipal::into_principal))
     }
 
     pub(crate) async fn confirm_freeze(self: &Arc<Self>, name: &str) -> Result<()> {
@@ -480,7 +474,7 @@ impl MemberZones {
                     .await
             }
             None => self
-                .call_root::<bool>(RootCall::Opening(node, id))
+                .ask::<bool>(ROOT_ZONE, ZoneCall::Root(RootCall::Opening(node, id)))
                 .await?
                 .then_some(())
                 .ok_or_else(moving),
@@ -557,8 +551,7 @@ impl SiteLink for ThroughRoot {
     }
 
     async fn sites(&self) -> Result<Vec<SiteInfo>> {
-        let call = ZoneCall::Sites(self.1.clone());
-        from_json(&self.0.call_zone(ROOT_ZONE, call, Bytes::new()).await?)
+        self.0.ask(ROOT_ZONE, ZoneCall::Sites(self.1.clone())).await
     }
 
     async fn send(&self, to: SiteId, message: Bytes) -> Result<Bytes> {
