@@ -191,19 +191,15 @@ impl Jobs {
 
     /// Returns whether a caller's job is running, which a move of the zone would interrupt.
     pub(crate) fn is_busy(&self) -> bool {
-        let running = self
-            .registry
-            .unended(|it| is_running(it) && !it.job.automatic);
-        !running.is_empty()
+        self.registry
+            .has_unended(|it| is_running(it) && !it.job.automatic)
     }
 
     /// Returns whether a job needs the zone to stay open, even if it is idle.
     pub(crate) fn keeps_zone_open(&self) -> bool {
         // The scheduler decides that for a scrub.
-        !self
-            .registry
-            .unended(|it| is_running(it) && it.work != Task::Scrub)
-            .is_empty()
+        self.registry
+            .has_unended(|it| is_running(it) && it.work != Task::Scrub)
     }
 
     fn new_record(&self, who: &Context, task: Task) -> Record {

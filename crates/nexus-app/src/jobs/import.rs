@@ -110,10 +110,7 @@ impl Jobs {
 
     /// Returns whether an unfinished import needs the staged stores with this id.
     pub(crate) fn imports_into(&self, id: &str) -> bool {
-        !self
-            .registry
-            .unended(|it| staged_by(it) == Some(id))
-            .is_empty()
+        self.registry.has_unended(|it| staged_by(it) == Some(id))
     }
 }
 

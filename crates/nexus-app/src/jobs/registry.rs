@@ -176,6 +176,10 @@ impl Registry {
         unended.cloned().collect()
     }
 
+    pub(super) fn has_unended(&self, is_wanted: impl Fn(&Record) -> bool) -> bool {
+        !self.unended(is_wanted).is_empty()
+    }
+
     pub(super) async fn control(&self, entry: &Entry, action: JobAction) -> Result<Job> {
         let _guard = self.write_lock.lock().await;
         let mut record = entry.borrow().clone();
