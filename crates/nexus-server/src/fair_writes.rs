@@ -38,6 +38,7 @@ fn shortened<'a>(slices: &'a [IoSlice<'_>]) -> Vec<IoSlice<'a>> {
     kept
 }
 
+#[nexus_macros::forward(Pin::new(&mut self.0))]
 impl<S: AsyncWrite + Unpin> AsyncWrite for FairWrites<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
@@ -67,21 +68,16 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for FairWrites<S> {
         self.0.is_write_vectored()
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
-    }
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>>;
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
-    }
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>>;
 }
 
+#[nexus_macros::forward(Pin::new(&mut self.0))]
 impl<S: AsyncRead + Unpin> AsyncRead for FairWrites<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
-    }
+    ) -> Poll<io::Result<()>>;
 }
