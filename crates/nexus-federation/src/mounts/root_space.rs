@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_api::At;
 use nexus_dispatch::Dispatcher;
-use nexus_fs::{Session, normalize};
+use nexus_fs::normalize;
 use nexus_kernel::{Mount, Result, VfsRouter};
 use nexus_service_api::Context;
 use nexus_service_api::guest::mount_ended;
@@ -32,7 +32,7 @@ impl RootSpace {
         Some(Point {
             mount: self.site.state.mount(entry.target.parse().ok()?)?,
             path: entry.point,
-            passage: Arc::new(self.site.clone()),
+            site: Arc::new(self.site.clone()),
         })
     }
 
@@ -50,10 +50,6 @@ impl Space for RootSpace {
 
     fn site(&self) -> &Site {
         &self.site
-    }
-
-    fn home(&self, who: &Context) -> Session {
-        self.site.state.files(who)
     }
 
     async fn locate(

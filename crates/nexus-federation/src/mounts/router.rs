@@ -25,6 +25,7 @@ use crate::mounts::mapping::split_resource;
 use crate::mounts::rules::{Rule, rule_of};
 use crate::mounts::space::{Point, Space};
 use crate::transactions::{BatchPart, LocateZones};
+use crate::transport::claim;
 
 mod buckets;
 mod copying;
@@ -211,13 +212,15 @@ impl Router {
     /// point as before.
     fn guarded(&self, who: &Context, point: Point, mut answer: AnyAnswer) -> Result<AnyAnswer> {
         if let Some(feed) = answer.get_mut::<Box<dyn Feed>>() {
-            let before = Arc::new((point.passage.groups(who)?, point, who.clone(), self.clone()));
+            let groups = claim::groups(&point.site.state.shares, &who.principal)?;
+            let before = Arc::new((groups, point, who.clone(), self.clone()));
             feeds::guard(feed, move || {
                 let before = Arc::clone(&before);
                 Box::pin(async move {
                     let (groups, point, who, router) = &*before;
                     let now = router.space.point(who, point.mount.ino).await?;
-                    Ok(now.path == point.path && now.passage.groups(who)? == *groups)
+                    Ok(now.path == point.path
+                        && claim::groups(&now.site.state.shares, &who.principal)? == *groups)
                 })
             });
         }

@@ -5,8 +5,7 @@ use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use nexus_api::{At, ExplainAccess, Right, ZONE_MOUNT};
-use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
-use nexus_fs::Session;
+use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
 use nexus_kernel::{Error, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Fence};
@@ -25,9 +24,6 @@ pub(crate) trait Space: Send + Sync + 'static {
 
     /// Returns the zone that stores the tree's mounts.
     fn site(&self) -> &Site;
-
-    /// Returns the caller's handle on its home zone.
-    fn home(&self, who: &Context) -> Session;
 
     /// Returns whether a directory is about to be replaced by a mount point.
     fn is_splitting(&self) -> bool {
@@ -50,31 +46,13 @@ pub(crate) trait Space: Send + Sync + 'static {
     async fn point(&self, who: &Context, ino: u64) -> Result<Point>;
 }
 
-/// Carries requests from a mount point to the mounted directory.
-#[async_trait]
-pub(crate) trait Passage: Send + Sync + 'static {
-    /// Sends a request whose paths are relative to the mounted directory.
-    async fn send(&self, point: &Point, caller: Caller, request: AnyRequest) -> Result<AnyAnswer>;
-
-    /// Resolves the subject of a role, as a user of the mounting zone typed it, to `kind:id`.
-    async fn full_name(&self, name: &str) -> Result<String>;
-
-    /// Returns the groups that the named user or agent would take through a mount.
-    async fn groups_of(&self, name: &str) -> Result<Vec<String>>;
-
-    /// Returns the groups that the caller takes through a mount.
-    fn groups(&self, who: &Context) -> Result<Vec<String>>;
-
-    /// Returns whether the mounted files may be on another node of this cluster, now or later.
-    fn may_leave_node(&self, mount: &MountRecord) -> bool;
-}
-
 /// A mount point.
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Point {
     pub path: String,
     pub mount: Arc<MountRecord>,
-    pub passage: Arc<dyn Passage>,
+    /// The zone that stores the mount.
+    pub site: Arc<Site>,
 }
 
 #[compile_once]
@@ -128,7 +106,7 @@ impl Point {
             (request.get_mut::<ExplainAccess>(), &self.mount.target)
         {
             // The mounted zone reports a name that is wrong, or that only it knows.
-            let groups = self.passage.groups_of(&why.subject).await;
+            let groups = self.site.state.shares.groups_abroad(&why.subject).await;
             why.groups.extend(groups.unwrap_or_default());
         }
         let mut parts = (rule.parts)(&mut request);
@@ -137,7 +115,7 @@ impl Point {
             .take()
             .filter(|_| self.mount.label().is_some())
         {
-            *subject = self.passage.full_name(subject).await?;
+            *subject = self.site.full_name(subject).await?;
             parts.names.push(subject);
         }
         parts
@@ -145,7 +123,8 @@ impl Point {
             .into_iter()
             .for_each(|name| mapping.inward_name(name));
         let is_relaxed = parts.is_relaxed;
-        let answer = self.passage.send(self, caller, request).await;
+        let sending: Answering<'_> = Box::pin(self.site.send_through(self, caller, request));
+        let answer = sending.await;
         let is_refused = |error: &Error| error.outcome() == Outcome::NotApplied;
         if is_relaxed && !answer.as_ref().is_err_and(is_refused) {
             self.mount
@@ -172,6 +151,11 @@ impl Point {
         }
         fence.resource = resource.into();
         Ok(())
+    }
+
+    /// Returns whether the mounted files may be on another node of this cluster, now or later.
+    pub(crate) fn may_leave_node(&self) -> bool {
+        !matches!(self.mount.target, Target::Peer(_)) && self.site.has_members()
     }
 
     /// Returns the error for an operation that would have to be atomic across this mount.

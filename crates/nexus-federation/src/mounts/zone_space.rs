@@ -5,15 +5,15 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_api::{At, Retry, Right, Rights};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
-use nexus_fs::{At as When, Ino, MountPoint, Session};
+use nexus_fs::{At as When, Ino, MountPoint};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::guest::{EVERYONE, mount_ended};
 use nexus_service_api::{Context, Principal, join_prefixes};
 use tokio::time::Instant;
 
 use crate::mounts::idempotency;
-use crate::mounts::space::{Passage, Point, Space, at_beyond};
-use crate::records::{MountRecord, Reference, ReferenceKind, Target};
+use crate::mounts::space::{Point, Space, at_beyond};
+use crate::records::{Reference, ReferenceKind, Target};
 use crate::site::{Located, Site};
 use crate::transactions::{LocateZones, is_preparation};
 use crate::transport::claim::{Claim, common_prefixes};
@@ -33,7 +33,7 @@ impl Site {
         Ok(Point {
             mount: mount.ok_or_else(|| mount_ended().with("path", &point.path))?,
             path: point.path,
-            passage: Arc::new(self.clone()),
+            site: Arc::new(self.clone()),
         })
     }
 }
@@ -46,10 +46,6 @@ impl Space for Site {
 
     fn site(&self) -> &Site {
         self
-    }
-
-    fn home(&self, who: &Context) -> Session {
-        self.state.files(who)
     }
 
     fn is_splitting(&self) -> bool {
@@ -119,9 +115,9 @@ impl Space for Site {
     }
 }
 
-#[async_trait]
-impl Passage for Site {
-    async fn send(
+impl Site {
+    /// Sends a request whose paths are relative to the mounted directory.
+    pub(crate) async fn send_through(
         &self,
         point: &Point,
         mut caller: Caller,
@@ -195,7 +191,8 @@ impl Passage for Site {
         }
     }
 
-    async fn full_name(&self, name: &str) -> Result<String> {
+    /// Resolves the subject of a role, as a user of the mounting zone typed it, to `kind:id`.
+    pub(crate) async fn full_name(&self, name: &str) -> Result<String> {
         match name {
             "everyone" => Ok(format!("group:{EVERYONE}")),
             _ if name.trim_start_matches("group:").starts_with('+') => {
@@ -203,18 +200,6 @@ impl Passage for Site {
             }
             _ => self.state.shares.full_name(name).await,
         }
-    }
-
-    async fn groups_of(&self, name: &str) -> Result<Vec<String>> {
-        self.state.shares.groups_abroad(name).await
-    }
-
-    fn groups(&self, who: &Context) -> Result<Vec<String>> {
-        crate::transport::claim::groups(&self.state.shares, &who.principal)
-    }
-
-    fn may_leave_node(&self, mount: &MountRecord) -> bool {
-        !matches!(mount.target, Target::Peer(_)) && self.has_members()
     }
 }
 

@@ -112,8 +112,7 @@ impl Router {
             .space
             .locate(who, &copy.to, &At::latest(), true)
             .await?;
-        let may_fail_over =
-            target.is_some_and(|(point, _)| point.passage.may_leave_node(&point.mount));
+        let may_fail_over = target.is_some_and(|(point, _)| point.may_leave_node());
         for (number, entry) in (1..).zip(entries) {
             let path = join(&copy.to, below(&entry.path, &from).unwrap_or(entry.name()));
             // The last commit makes the earlier ones durable, unless a failover has lost them.

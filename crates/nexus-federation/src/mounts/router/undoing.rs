@@ -306,8 +306,7 @@ impl Router {
             let writes = &point.mount.relaxed_writes;
             let made = writes.made.load(Ordering::Acquire);
             // A zone on another node keeps its unsynced changes while this zone moves or restarts.
-            let is_unknown = writes.is_incomplete.load(Ordering::Acquire)
-                && point.passage.may_leave_node(&point.mount);
+            let is_unknown = writes.is_incomplete.load(Ordering::Acquire) && point.may_leave_node();
             if made == writes.synced.load(Ordering::Acquire) && !is_unknown {
                 continue;
             }

@@ -45,7 +45,7 @@ impl Router {
         refusal_of_announced(self.call(who, ask!(CheckSpace { path, size })).await)?;
         self.check_write(who, begin.path.clone(), begin.options)
             .await?;
-        let files = self.space.home(who);
+        let files = self.space.site().state.files(who);
         Ok(upload_state(
             &files
                 .begin_relayed_upload(&begin.path, begin.size, begin.about)
@@ -81,7 +81,8 @@ impl Router {
         if !self.is_mounted(&caller.context, &more.path).await? {
             return self.in_one_zone(caller, more).await;
         }
-        let upload = self.space.home(&caller.context).upload(more.id).await?;
+        let home = &self.space.site().state;
+        let upload = home.files(&caller.context).upload(more.id).await?;
         more.check_offset(upload.received())?;
         let (router, who, path, options) = (
             self.clone(),

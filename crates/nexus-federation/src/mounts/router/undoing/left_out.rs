@@ -277,7 +277,7 @@ impl Router {
                 let point = Point {
                     path: entry.path,
                     mount,
-                    passage: Arc::new(site.clone()),
+                    site: Arc::new(site.clone()),
                 };
                 by_source.insert(source, (entry.actor, point));
             }
