@@ -201,7 +201,7 @@ impl Router {
         let mut paths = watching::patterns_of(request);
         paths.extend(request.path_within("/").map(str::to_owned));
         for path in paths {
-            if let Some((point, _)) = self.space.locate(who, &path, &At::latest(), true).await? {
+            if let Some((point, _)) = self.mount_on(who, &path, true).await? {
                 return Err(point.not_reached(request));
             }
         }
@@ -225,6 +225,16 @@ impl Router {
             });
         }
         Ok(answer)
+    }
+
+    /// Returns the mount point that a path passes through now, and the path below it.
+    async fn mount_on(
+        &self,
+        who: &Context,
+        path: &str,
+        enters: bool,
+    ) -> Result<Option<(Point, String)>> {
+        self.space.locate(who, path, &At::latest(), enters).await
     }
 
     /// Returns the mount points below a directory. There are none if it cannot be read, because the

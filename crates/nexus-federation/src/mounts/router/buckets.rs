@@ -23,8 +23,8 @@ impl Router {
         if let Some((bucket, source)) = streamed_copy(request)
             && let Some(path) = &source.path
         {
-            let from = self.space.locate(who, path, &At::latest(), false).await?;
-            let to = self.space.locate(who, bucket, &At::latest(), true).await?;
+            let from = self.mount_on(who, path, false).await?;
+            let to = self.mount_on(who, bucket, true).await?;
             if from.map(|it| it.0.mount.ino) != to.map(|it| it.0.mount.ino) {
                 source.path = None;
             }
@@ -35,7 +35,7 @@ impl Router {
     async fn descend(&self, who: &Context, bucket: &mut String, key: &mut String) -> Result<()> {
         let path = nexus_api::path::join(bucket, key);
         // The mount point is not a prefix of the path if a link leads to it. Keys follow no links.
-        if let Some((point, _)) = self.space.locate(who, &path, &At::latest(), false).await?
+        if let Some((point, _)) = self.mount_on(who, &path, false).await?
             && point.path.len() > bucket.len()
             && let Some(rest) = path
                 .strip_prefix(&point.path)

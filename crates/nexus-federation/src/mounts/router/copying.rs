@@ -18,10 +18,10 @@ const ENTRIES_MAX: usize = 100_000;
 impl Router {
     /// Zones share no contents, so a copy between them reads and writes each file.
     pub(super) async fn copy(&self, caller: &Caller, copy: Copy) -> Result<Changed> {
-        let (who, now) = (&caller.context, At::latest());
+        let who = &caller.context;
         let mut zones = Vec::new();
         for path in [&copy.from, &copy.to] {
-            let located = self.space.locate(who, path, &now, true).await?;
+            let located = self.mount_on(who, path, true).await?;
             zones.push(located.map(|(point, _)| point.mount.ino));
         }
         if zones[0] == zones[1] {
@@ -108,10 +108,7 @@ impl Router {
             .map(|(directory, _)| directory.to_owned())
             .unwrap_or_default();
         let last = entries.len();
-        let target = self
-            .space
-            .locate(who, &copy.to, &At::latest(), true)
-            .await?;
+        let target = self.mount_on(who, &copy.to, true).await?;
         let may_fail_over = target.is_some_and(|(point, _)| point.may_leave_node());
         for (number, entry) in (1..).zip(entries) {
             let path = join(&copy.to, below(&entry.path, &from).unwrap_or(entry.name()));
@@ -227,10 +224,7 @@ impl Router {
     /// A zone resolves an absolute link from its own root. A target inside the same mount is
     /// therefore stored as a relative one, which means the same file in every tree.
     pub(super) async fn symlink(&self, caller: &Caller, mut link: MakeSymlink) -> Result<Changed> {
-        let located = self
-            .space
-            .locate(&caller.context, &link.path, &At::latest(), false)
-            .await?;
+        let located = self.mount_on(&caller.context, &link.path, false).await?;
         if let Some((point, rest)) = located
             && let Some(inside) = below(&link.target, &point.path)
             && let Some((directory, _)) = rest.rsplit_once('/')

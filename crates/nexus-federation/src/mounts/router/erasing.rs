@@ -12,7 +12,7 @@ impl Router {
     pub(super) async fn erase(&self, caller: &Caller, erase: ErasePath) -> Result<EraseReport> {
         let (who, now) = (&caller.context, At::latest());
         let mut points = self.below(who, &erase.path, &now).await?.1;
-        let inside = self.space.locate(who, &erase.path, &now, true).await?;
+        let inside = self.mount_on(who, &erase.path, true).await?;
         let request = AnyRequest::new(erase);
         match inside {
             // What a split left in this zone's history is erased here, under its former path.

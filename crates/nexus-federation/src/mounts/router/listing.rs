@@ -158,12 +158,7 @@ impl Router {
         request: ListMounts,
     ) -> Result<Vec<ZoneMount>> {
         let (who, path) = (&caller.context, request.path.as_deref().unwrap_or("/"));
-        if self
-            .space
-            .locate(who, path, &At::latest(), true)
-            .await?
-            .is_some()
-        {
+        if self.mount_on(who, path, true).await?.is_some() {
             return self.in_one_zone(caller, request).await;
         }
         let (_, points) = self.space.below(who, path, &At::latest()).await?;

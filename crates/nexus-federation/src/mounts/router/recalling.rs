@@ -37,7 +37,7 @@ impl Router {
                 MemoryScope::Mine | MemoryScope::Global | MemoryScope::All
             )
         {
-            if let Some((point, rest)) = self.space.locate(who, directory, &now, true).await? {
+            if let Some((point, rest)) = self.mount_on(who, directory, true).await? {
                 let mut found = recall_beyond(who, &point, &rest, request.clone()).await?;
                 merge(&mut found, Vec::new(), &request);
                 return Ok(found);
@@ -122,11 +122,7 @@ impl Router {
     /// Returns the mounted memory at `path` if it has this text. If its zone does not answer, the text
     /// counts as new, so that nothing is lost.
     async fn quoted(&self, who: &Context, said: &str, path: String) -> Option<Memory> {
-        let (point, rest) = self
-            .space
-            .locate(who, &path, &At::latest(), true)
-            .await
-            .ok()??;
+        let (point, rest) = self.mount_on(who, &path, true).await.ok()??;
         let query = said.strip_suffix(" […]").map(str::to_owned);
         let request = ask!(Recall {
             query,

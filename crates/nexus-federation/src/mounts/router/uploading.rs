@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use nexus_api::{At, Batch, BatchStep, Changed, CheckSpace, Precondition, WriteOptions, ask};
+use nexus_api::{Batch, BatchStep, Changed, CheckSpace, Precondition, WriteOptions, ask};
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{
     BeginUpload, Body, ContinueUpload, Upload, WriteFile, refusal_of_announced,
@@ -28,17 +28,9 @@ pub fn upload_state(upload: &nexus_fs::Upload) -> Upload {
 
 #[compile_once]
 impl Router {
-    async fn is_mounted(&self, who: &Context, path: &str) -> Result<bool> {
-        Ok(self
-            .space
-            .locate(who, path, &At::latest(), true)
-            .await?
-            .is_some())
-    }
-
     pub(super) async fn begin_upload(&self, caller: &Caller, begin: BeginUpload) -> Result<Upload> {
         let who = &caller.context;
-        if !self.is_mounted(who, &begin.path).await? {
+        if self.mount_on(who, &begin.path, true).await?.is_none() {
             return self.in_one_zone(caller, begin).await;
         }
         let (path, size) = (begin.path.clone(), begin.size);
@@ -78,18 +70,13 @@ impl Router {
         caller: &Caller,
         more: ContinueUpload,
     ) -> Result<(Upload, Option<Changed>)> {
-        if !self.is_mounted(&caller.context, &more.path).await? {
+        let who = &caller.context;
+        if self.mount_on(who, &more.path, true).await?.is_none() {
             return self.in_one_zone(caller, more).await;
         }
-        let home = &self.space.site().state;
-        let upload = home.files(&caller.context).upload(more.id).await?;
+        let upload = self.space.site().state.files(who).upload(more.id).await?;
         more.check_offset(upload.received())?;
-        let (router, who, path, options) = (
-            self.clone(),
-            caller.context.clone(),
-            more.path,
-            more.options,
-        );
+        let (router, who, path, options) = (self.clone(), who.clone(), more.path, more.options);
         let write = move |content| {
             let body = Body::Streamed(content);
             async move {

@@ -1,6 +1,6 @@
 //! Sends a watch to the zone that its patterns are in.
 
-use nexus_api::{AddHook, At, CreateExporter, CreateWebhook, SetRetention};
+use nexus_api::{AddHook, CreateExporter, CreateWebhook, SetRetention};
 use nexus_dispatch::requests::{Feed, Watch};
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_fs::PathPattern;
@@ -48,7 +48,7 @@ impl Router {
         let (mut found, mut inner, mut is_spread) = (None::<Point>, Vec::new(), false);
         for glob in &watch.query.patterns {
             let start = start_of(glob);
-            match self.space.locate(who, &start, &At::latest(), true).await? {
+            match self.mount_on(who, &start, true).await? {
                 Some((point, rest)) => {
                     is_spread |= found.is_some_and(|other| other.mount.ino != point.mount.ino);
                     inner.push(globs::within(&rest, &globs::remainder(glob, "/", &start)));

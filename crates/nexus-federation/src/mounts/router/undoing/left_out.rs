@@ -107,11 +107,7 @@ impl Router {
     pub(super) async fn before_splits(&self, caller: &Caller, undo: &Undo) -> Vec<UndoRemainder> {
         let mut splits = BTreeSet::new();
         for path in undo.path_prefix.iter().chain(&undo.paths) {
-            if let Ok(Some((point, _))) = self
-                .space
-                .locate(&caller.context, path, &At::latest(), true)
-                .await
-            {
+            if let Ok(Some((point, _))) = self.mount_on(&caller.context, path, true).await {
                 splits.extend(point.mount.split.map(|_| point.path));
             }
         }
