@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
-use nexus_api::{At, ExplainAccess, Right, ZONE_MOUNT};
+use nexus_api::{At, ExplainAccess, Right, StatPath, ZONE_MOUNT, ask};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
 use nexus_kernel::{Error, Outcome, Result};
 use nexus_macros::compile_once;
@@ -151,6 +151,12 @@ impl Point {
         }
         fence.resource = resource.into();
         Ok(())
+    }
+
+    /// Checks that the mounted directory answers, and that the caller may see it.
+    pub(crate) async fn probe(&self, who: &Context) -> Result<()> {
+        let path = "/".to_owned();
+        self.call(who, ask!(StatPath { path })).await.map(drop)
     }
 
     /// Returns whether the mounted files may be on another node of this cluster, now or later.

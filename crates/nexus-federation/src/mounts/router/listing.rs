@@ -2,9 +2,7 @@
 
 use futures::{FutureExt, StreamExt, stream};
 use nexus_api::path::{below, join};
-use nexus_api::{
-    At, EntryPage, ListDirectory, ListMounts, MeasureUsage, StatPath, Usage, ZoneMount, ask,
-};
+use nexus_api::{At, EntryPage, ListDirectory, ListMounts, MeasureUsage, Usage, ZoneMount, ask};
 use nexus_dispatch::Caller;
 use nexus_fs::ListOptions;
 use nexus_fs::outages::{incomplete, keep_passed};
@@ -180,14 +178,7 @@ impl Router {
 async fn describe(who: Context, point: Point) -> Vec<ZoneMount> {
     let mut mount = point.mount.describe(point.path.clone());
     let inside = async {
-        point
-            .call(
-                &who,
-                ask!(StatPath {
-                    path: "/".to_owned()
-                }),
-            )
-            .await?;
+        point.probe(&who).await?;
         point
             .call(
                 &who,

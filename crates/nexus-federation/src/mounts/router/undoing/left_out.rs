@@ -7,9 +7,7 @@ use std::sync::Arc;
 use nexus_api::path::is_within;
 use nexus_api::quoting::shell_word;
 use nexus_api::time::format_rfc3339;
-use nexus_api::{
-    At, GetUndoJob, NEEDS_JOB, ReadLog, StatPath, Undo, UndoRemainder, UndoReport, ask,
-};
+use nexus_api::{At, GetUndoJob, NEEDS_JOB, ReadLog, Undo, UndoRemainder, UndoReport, ask};
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
@@ -314,15 +312,7 @@ async fn find_work(
         Err(error) if has_nothing_to_undo(&error) => false,
         Err(error) if error.fact(NEEDS_JOB).or(error.fact("actors")).is_some() => true,
         // A caller who may enter the zone is refused only for a change that the undo would make.
-        Err(error) if error.kind() == Kind::PermissionDenied => point
-            .call(
-                who,
-                ask!(StatPath {
-                    path: "/".to_owned()
-                }),
-            )
-            .await
-            .is_ok(),
+        Err(error) if error.kind() == Kind::PermissionDenied => point.probe(who).await.is_ok(),
         Err(error) => return Err(error),
     };
     Ok(has_work.then(UndoReport::default))
