@@ -212,13 +212,8 @@ impl Roster {
             false => self.order_steps(id, to).await,
         };
         let group = self.group()?;
-        *self
-            .root
-            .state
-            .sites
-            .contact(&group, group.own)
-            .problem
-            .lock() = ordered.as_ref().err().map(Error::to_string);
+        let problem = ordered.as_ref().err().map(Error::to_string);
+        self.set_problem(&group, group.own, problem);
         if ordered.is_err()
             && group
                 .change

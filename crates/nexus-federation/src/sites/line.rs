@@ -147,13 +147,7 @@ impl Roster {
             Control::Step(order) => {
                 let _turn = self.turn().await?;
                 // An earlier failure to reach the coordinator must not end this change.
-                *self
-                    .root
-                    .state
-                    .sites
-                    .contact(&*self.group()?, from)
-                    .problem
-                    .lock() = None;
+                self.set_problem(&*self.group()?, from, None);
                 self.take_step(from, &order).await?;
             }
             Control::End(id) => self.end_change(&id).await?,

@@ -15,7 +15,7 @@ use super::group::{Group, Member, Members, public_key};
 use super::messages::ModeCall;
 use crate::records::Address;
 use crate::site::Site;
-use crate::sites::mechanisms::Consensus;
+use crate::sites::mechanisms::{Consensus, SiteId};
 use crate::transport::calls::Call;
 
 const TURN_WITHIN: Duration = Duration::from_secs(30);
@@ -52,6 +52,16 @@ impl Roster {
             Error::not_found("the zone has no other sites; see `nexus zones status`")
                 .with("zone", &self.zone)
         })
+    }
+
+    /// Returns the last recorded problem of a site.
+    pub(super) fn problem_of(&self, group: &Group, site: SiteId) -> Option<String> {
+        let contact = self.root.state.sites.contact(group, site);
+        contact.problem.lock().clone()
+    }
+
+    pub(super) fn set_problem(&self, group: &Group, site: SiteId, problem: Option<String>) {
+        *self.root.state.sites.contact(group, site).problem.lock() = problem;
     }
 
     pub(super) fn consensus(&self) -> Result<Arc<dyn Consensus>> {

@@ -119,7 +119,6 @@ impl Roster {
 
     fn add_sites(&self, group: &Group, status: &mut ZoneStatus) {
         let state = &self.root.state;
-        let problem_of = |id| state.sites.contact(group, id).problem.lock().clone();
         let open = group
             .invitations
             .iter()
@@ -128,7 +127,7 @@ impl Roster {
         for site in self.sites().into_iter().filter(|_| group.is_shared()) {
             if !status.copies.iter().any(|it| it.name == site.name) {
                 status.copies.push(CopyStatus {
-                    problem: problem_of(site.id).filter(|_| !site.is_here),
+                    problem: self.problem_of(group, site.id).filter(|_| !site.is_here),
                     name: site.name,
                     role: "site".to_owned(),
                     here: site.is_here,
@@ -140,8 +139,6 @@ impl Roster {
     }
 
     fn add_advice(&self, group: &Group, status: &mut ZoneStatus) {
-        let sites = &self.root.state.sites;
-        let problem_of = |id| sites.contact(group, id).problem.lock().clone();
         if !group.has(group.own) {
             status
                 .problems
@@ -160,7 +157,7 @@ impl Roster {
         let all = group.current();
         let down = all
             .iter()
-            .filter(|it| it.0 != group.own && problem_of(it.0).is_some())
+            .filter(|it| it.0 != group.own && self.problem_of(group, it.0).is_some())
             .count();
         if group.is_voting
             && group.change.is_none()
@@ -194,7 +191,7 @@ impl Roster {
                  is lost for good, run `nexus zones leave --force`",
                 group.name(change.coordinator)
             ));
-            status.problems.extend(problem_of(group.own));
+            status.problems.extend(self.problem_of(group, group.own));
         }
     }
 }

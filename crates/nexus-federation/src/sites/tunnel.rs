@@ -49,17 +49,8 @@ impl Roster {
         if group.address(group.own).is_some() {
             return self.deposit(group.own, to, channel.into(), body).await;
         }
-        let is_up = |id: &SiteId| {
-            group.address(*id).is_some()
-                && self
-                    .root
-                    .state
-                    .sites
-                    .contact(&group, *id)
-                    .problem
-                    .lock()
-                    .is_none()
-        };
+        let is_up =
+            |id: &SiteId| group.address(*id).is_some() && self.problem_of(&group, *id).is_none();
         let relay = group.others().into_iter().find(is_up).ok_or_else(is_down)?;
         self.dial(relay, RELAY, frame([to, channel.into()], &body))
             .await

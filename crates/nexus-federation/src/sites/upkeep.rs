@@ -120,8 +120,7 @@ impl Roster {
     }
 
     fn is_unreachable(&self, group: &Group, site: SiteId) -> bool {
-        let contact = self.root.state.sites.contact(group, site);
-        !group.has(site) || contact.problem.lock().is_some()
+        !group.has(site) || self.problem_of(group, site).is_some()
     }
 
     /// Exchanges the lists of members with a site.
@@ -135,8 +134,8 @@ impl Roster {
                 to_json(&Control::Gossip(group.members.clone())),
             )
             .await;
-        *self.root.state.sites.contact(&group, site).problem.lock() =
-            reply.as_ref().err().map(|it| it.message().to_owned());
+        let problem = reply.as_ref().err().map(|it| it.message().to_owned());
+        self.set_problem(&group, site, problem);
         let (members, their_change): (Members, Option<String>) = from_json(&reply?)?;
         // The change was known here before the question was sent, so the other site has ended it.
         // Once this site is prepared, every site has begun it.
