@@ -1,9 +1,6 @@
 //! The side of a share that has the files: inviting peers, admitting them, and ending shares.
 
-use std::time::Duration;
-
 use nexus_api::path::shown;
-use nexus_api::time::nanos;
 use nexus_api::{AnnounceMove, Invitation, Role, ShareZone, UnshareZone, ZoneLocation, ZoneShare};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -16,12 +13,11 @@ use crate::mounts::managing::Action;
 use crate::mounts::mounting::Place;
 use crate::records::{Address, Invited, Reference, ReferenceKind, Target};
 use crate::site::Site;
-use crate::transport::invitation::{Ticket, hash};
+use crate::transport::invitation::{Ticket, expiry, hash};
 use crate::transport::sent::Proto;
 
 mod accepting;
 
-pub(crate) const INVITATION_LASTS: Duration = Duration::from_secs(24 * 60 * 60);
 /// The name of the row that says where the zone has moved.
 const MOVED: &str = "moved";
 
@@ -43,14 +39,7 @@ impl Site {
     pub async fn share(&self, who: &Context, request: ShareZone) -> Result<Invitation> {
         self.state.shares.check_operator(&who.principal)?;
         let (address, now) = (self.address(&request)?, self.state.clock.now());
-        let expires = request
-            .expires
-            .unwrap_or(now.plus_nanos(nanos(INVITATION_LASTS)));
-        if expires <= now {
-            return Err(Error::invalid(
-                "an invitation's expiry must be in the future",
-            ));
-        }
+        let expires = expiry(request.expires, now)?;
         if ![Role::Viewer, Role::Editor].contains(&request.role)
             || request.read_only && request.role != Role::Viewer
         {

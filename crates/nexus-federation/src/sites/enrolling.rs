@@ -1,7 +1,6 @@
 //! Adds a site to a zone: the invitation, its acceptance, and the joining site's part.
 
 use bytes::Bytes;
-use nexus_api::time::nanos;
 use nexus_api::{Consistency, JoinReplica, ReplicaInvitation, ShareReplica, ShareZone, ask};
 use nexus_dispatch::AnyRequest;
 use nexus_dispatch::requests::Raw;
@@ -18,10 +17,9 @@ use super::messages::{Enrolment, ModeCall, Welcome, from_json, to_json, unreadab
 use super::roster::Roster;
 use super::status::notes;
 use crate::mounts::joining::already_used;
-use crate::mounts::sharing::INVITATION_LASTS;
 use crate::records::Address;
 use crate::site::Site;
-use crate::transport::invitation::{Ticket, hash, matches};
+use crate::transport::invitation::{Ticket, expiry, hash, matches};
 
 fn unknown_invitation() -> Error {
     Error::denied(
@@ -59,14 +57,7 @@ impl Roster {
     pub(super) async fn invite(&self, request: ShareReplica) -> Result<ReplicaInvitation> {
         let (_turn, state) = (self.turn().await?, &self.root.state);
         let now = state.clock.now();
-        let expires = request
-            .expires
-            .unwrap_or(now.plus_nanos(nanos(INVITATION_LASTS)));
-        if expires <= now {
-            return Err(Error::invalid(
-                "an invitation's expiry must be in the future",
-            ));
-        }
+        let expires = expiry(request.expires, now)?;
         request
             .peer
             .iter()

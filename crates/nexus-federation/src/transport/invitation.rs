@@ -1,13 +1,15 @@
 //! The text of an invitation, the credentials of shares, and the addresses that a node may dial.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use nexus_api::ROOT_ZONE;
 use nexus_api::path::shown;
+use nexus_api::time::nanos;
 use nexus_client::{Fingerprint, Trust};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Result, Timestamp};
 use nexus_services::register::check_label;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +22,7 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 /// key, by the name of the zone.
 const CREDENTIAL: &str = "sk-peer-";
 const URLS_MAX: usize = 9;
+const INVITATION_LASTS: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// What an invitation tells the cluster that accepts it.
 #[derive(Serialize, Deserialize)]
@@ -70,6 +73,17 @@ impl Ticket {
         ticket.address.trust()?;
         Ok(ticket)
     }
+}
+
+/// Returns when a new invitation expires.
+pub(crate) fn expiry(asked: Option<Timestamp>, now: Timestamp) -> Result<Timestamp> {
+    let expires = asked.unwrap_or(now.plus_nanos(nanos(INVITATION_LASTS)));
+    if expires <= now {
+        return Err(Error::invalid(
+            "an invitation's expiry must be in the future",
+        ));
+    }
+    Ok(expires)
 }
 
 pub(crate) fn is_share_id(text: &str) -> bool {
