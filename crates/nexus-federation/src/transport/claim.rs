@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use nexus_api::path::is_within;
 use nexus_api::{MOUNT_DEPTH_MAX, PrincipalKind, Rights};
 use nexus_kernel::{Error, Result};
@@ -17,6 +15,7 @@ use crate::mounts::names;
 use crate::mounts::space::Point;
 use crate::records::Reference;
 use crate::state::Federation;
+use crate::transport::sent::{from_base64, to_base64};
 
 /// The header in which a peer states who is acting.
 pub const GUEST_HEADER: &str = "x-nexus-guest";
@@ -136,8 +135,7 @@ impl Claim {
     }
 
     pub(crate) fn to_header(&self) -> Result<String> {
-        let json = serde_json::to_vec(self).expect("a claim is plain data");
-        let header = BASE64_URL_SAFE_NO_PAD.encode(json);
+        let header = to_base64(self);
         if header.len() > HEADER_BYTES_MAX {
             return Err(Error::limit(
                 "you are in too many groups to be described to a peer; use a key with fewer groups",
@@ -150,11 +148,8 @@ impl Claim {
     /// Reads what a peer states. A peer is believed only about its own users, because
     /// [`admit`](Self::admit) puts its name before every name.
     pub(crate) fn from_header(header: &str) -> Result<Self> {
-        let json =
-            (header.len() <= HEADER_BYTES_MAX).then(|| BASE64_URL_SAFE_NO_PAD.decode(header).ok());
-        let claim = json
-            .flatten()
-            .and_then(|json| serde_json::from_slice::<Self>(&json).ok());
+        let header = Some(header).filter(|it| it.len() <= HEADER_BYTES_MAX);
+        let claim = header.and_then(from_base64::<Self>);
         claim.filter(Self::is_well_formed).ok_or_else(|| {
             Error::invalid("the peer did not state in a valid form who is acting")
                 .with("header", GUEST_HEADER)

@@ -3,8 +3,6 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use nexus_api::ROOT_ZONE;
 use nexus_api::path::shown;
 use nexus_api::time::nanos;
@@ -14,6 +12,7 @@ use nexus_services::register::check_label;
 use serde::{Deserialize, Serialize};
 
 use crate::records::Address;
+use crate::transport::sent::{from_base64, to_base64};
 
 /// The start of an invitation. The number is the version of its format.
 const MARK: &str = "nexus-invitation-1.";
@@ -40,8 +39,7 @@ pub(crate) struct Ticket {
 
 impl Ticket {
     pub(crate) fn to_text(&self) -> String {
-        let json = serde_json::to_vec(self).expect("an invitation is plain data");
-        [MARK, &BASE64_URL_SAFE_NO_PAD.encode(json)].concat()
+        [MARK, &to_base64(self)].concat()
     }
 
     /// Parses an invitation, which a mail program may have wrapped or quoted.
@@ -62,10 +60,8 @@ impl Ticket {
                 },
             ));
         };
-        let json = BASE64_URL_SAFE_NO_PAD.decode(encoded).ok();
-        let ticket = json.and_then(|json| serde_json::from_slice::<Self>(&json).ok());
-        let ticket =
-            ticket.filter(|it| is_share_id(&it.share) && nexus_fs::normalize(&it.path).is_ok());
+        let ticket = from_base64::<Self>(encoded)
+            .filter(|it| is_share_id(&it.share) && nexus_fs::normalize(&it.path).is_ok());
         let ticket = ticket.ok_or_else(|| {
             Error::invalid("the invitation is incomplete or was changed; copy all of it again")
         })?;

@@ -4,8 +4,6 @@
 use std::sync::Arc;
 
 use async_stream::try_stream;
-use base64::Engine;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures::stream::BoxStream;
 use nexus_api::{BatchChanged, Changed, LineageEntry, LogPage, ReadLog, Record, Right, Version};
 use nexus_dispatch::requests::{ListVersionSources, RemoveDirectory, Watch};
@@ -24,7 +22,7 @@ use crate::site::Site;
 use crate::transactions::{BatchPart, Destination, LocateZones};
 use crate::transport::calls::{Call, decode, encode, unreadable};
 use crate::transport::claim::Claim;
-use crate::transport::sent::{Proto, SentContext, SentPrincipal};
+use crate::transport::sent::{Proto, SentContext, SentPrincipal, from_base64, to_base64};
 
 use key_watch::KeyWatch;
 
@@ -50,12 +48,6 @@ enum MemberCaller {
     },
 }
 
-impl MemberCaller {
-    fn to_header(&self) -> String {
-        BASE64_URL_SAFE_NO_PAD.encode(serde_json::to_vec(self).expect("a caller is plain data"))
-    }
-}
-
 /// Returns the value of [`MEMBER_CALLER_HEADER`] with which a caller acts unchanged on another member.
 #[must_use]
 pub fn member_caller(who: &Context) -> String {
@@ -63,7 +55,7 @@ pub fn member_caller(who: &Context) -> String {
         principal: SentPrincipal::from(&*who.principal),
         on_behalf_of: who.on_behalf_of.as_deref().map(str::to_owned),
     };
-    caller.to_header()
+    to_base64(&caller)
 }
 
 /// A guest's request that [`Remote`] could only approximate with several gRPC calls.
@@ -164,10 +156,7 @@ impl Site {
     /// `PermissionDenied` if the guest's mount has ended, `LimitExceeded` above the rate limit, and
     /// `Unsupported` for a header that this version cannot read.
     pub async fn authenticate_member(&self, header: &str) -> Result<Context> {
-        let json = BASE64_URL_SAFE_NO_PAD
-            .decode(header)
-            .map_err(|_| unreadable())?;
-        match serde_json::from_slice(&json).map_err(|_| unreadable())? {
+        match from_base64::<MemberCaller>(header).ok_or_else(unreadable)? {
             MemberCaller::Plain {
                 principal,
                 on_behalf_of,
@@ -204,7 +193,7 @@ impl Site {
             claim: Box::new(claim),
             at_home: SentPrincipal::from(&*caller.context.principal),
         };
-        let header = guest.to_header();
+        let header = to_base64(&guest);
         if header.len() > HEADER_BYTES_MAX {
             return Err(Error::limit(
                 "you are in too many groups to be described to the node that serves the mounted \

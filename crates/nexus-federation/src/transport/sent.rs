@@ -8,7 +8,7 @@ use nexus_api::{PrincipalKind, Rights};
 use nexus_kernel::Timestamp;
 use nexus_proto::Wire;
 use nexus_service_api::{Context, Delegation, Fence, Guest, Principal, Revocation};
-use serde::de::Error as _;
+use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A [`Principal`] as one member describes it to another. A guest remains a guest. The revocation
@@ -178,4 +178,14 @@ impl<'de, T: Wire> Deserialize<'de> for Proto<T> {
         let value = T::decode(bytes.map_err(D::Error::custom)?.into());
         value.map(Self).map_err(D::Error::custom)
     }
+}
+
+/// Encodes a value as JSON in base64, which fits in a header or on a command line.
+pub(crate) fn to_base64(value: &impl Serialize) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(serde_json::to_vec(value).expect("the value is plain data"))
+}
+
+/// Reverses [`to_base64`].
+pub(crate) fn from_base64<T: DeserializeOwned>(text: &str) -> Option<T> {
+    serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(text).ok()?).ok()
 }
