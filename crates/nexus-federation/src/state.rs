@@ -195,10 +195,6 @@ impl Federation {
         }
     }
 
-    pub(crate) fn secret_of(&self, peer: &PeerRecord) -> Result<String> {
-        self.reveal(&peer.secret)
-    }
-
     pub(crate) fn reveal(&self, secret: &StoredSecret) -> Result<String> {
         match (secret, &self.vault) {
             (StoredSecret::Plain(secret), _) => Ok(secret.clone()),

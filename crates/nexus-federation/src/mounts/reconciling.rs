@@ -245,7 +245,7 @@ impl Site {
             Target::Zone(name) => Some(Held::InZone { name, reference }),
             Target::Peer(name) => {
                 let mut record = PeerRecord::clone(&*self.state.peers.get(&name)?);
-                let secret = self.state.secret_of(&record);
+                let secret = self.state.reveal(&record.secret);
                 let secret = secret.inspect_err(|error| warn_unreleased(&self.state.name, error));
                 record.secret = StoredSecret::Plain(secret.ok()?);
                 Some(Held::AtPeer {

@@ -7,7 +7,7 @@ use nexus_api::{
     AcquireLock, GetSearchStatus, GetTask, NextTask, Operation, Right, SearchPassages,
 };
 use nexus_client::Client;
-use nexus_dispatch::requests::{InBucket, Raw, ReadFile, WriteFile};
+use nexus_dispatch::requests::{InBucket, OpenFile, Raw, ReadFile, WriteFile};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Request};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
@@ -83,7 +83,7 @@ impl PeerClient {
     }
 
     fn secret(&self) -> Result<String> {
-        self.state.secret_of(&self.record)
+        self.state.reveal(&self.record.secret)
     }
 
     fn unavailable(&self, message: &'static str) -> Error {
@@ -249,7 +249,7 @@ impl PeerClient {
             true => AnyRequest::new(request.into_inner::<ReadFile>().0),
             false => request,
         };
-        let expected = checks::Expected::of(&request);
+        let asked = request.get::<OpenFile>().map(|open| open.options.clone());
         let again =
             crate::mounts::rules::rule_of(&request).filter(|_| request.row.right == Right::Read);
         let again = again.and_then(|rule| (rule.duplicate)(&request));
@@ -258,7 +258,7 @@ impl PeerClient {
             answer = moved.forward_once(mount, claim, &caller, again).await;
         }
         let (mut answer, client) = answer?;
-        checks::check(self, &client, &caller.context, expected, &mut answer)?;
+        checks::check(self, &client, &caller.context, asked, &mut answer)?;
         match is_whole_file {
             true => checks::read_whole(answer.into_inner())
                 .await

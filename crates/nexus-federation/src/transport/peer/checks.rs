@@ -9,8 +9,8 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use nexus_api::{DirEntry, GrepMatch, Record};
 use nexus_client::Client;
-use nexus_dispatch::requests::{Content, FileBytes, OpenFile, ReadOptions};
-use nexus_dispatch::{AnyAnswer, AnyRequest};
+use nexus_dispatch::AnyAnswer;
+use nexus_dispatch::requests::{Content, FileBytes, ReadOptions};
 use nexus_fs::{CONTENT_BYTES_MAX, Etag, Hasher, READ_WHOLE_BYTES_MAX};
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_service_api::{Context, Principal};
@@ -22,15 +22,6 @@ use super::{CHANGE_WITHIN, PeerClient};
 /// The maximum number of results in one response of a peer.
 const RESULTS_MAX: usize = 1_000_000;
 
-/// What the request says about its response.
-pub(super) struct Expected(Option<ReadOptions>);
-
-impl Expected {
-    pub(super) fn of(request: &AnyRequest) -> Self {
-        Self(request.get::<OpenFile>().map(|open| open.options.clone()))
-    }
-}
-
 fn lie(peer: &PeerClient, what: &str) -> Error {
     Error::corrupt(format!(
         "the peer sent {what}, so its answer was discarded; tell its operator"
@@ -38,11 +29,12 @@ fn lie(peer: &PeerClient, what: &str) -> Error {
     .with("peer", &peer.name)
 }
 
+/// Checks a response. `asked` has the options of the request, if it opens a file.
 pub(super) fn check(
     peer: &PeerClient,
     client: &Client,
     who: &Context,
-    expected: Expected,
+    asked: Option<ReadOptions>,
     answer: &mut AnyAnswer,
 ) -> Result<()> {
     let watch = Watchdog {
@@ -50,7 +42,7 @@ pub(super) fn check(
         client: client.clone(),
         who: Arc::clone(&who.principal),
     };
-    if let (Some(asked), Some(content)) = (expected.0, answer.get_mut::<Content>()) {
+    if let (Some(asked), Some(content)) = (asked, answer.get_mut::<Content>()) {
         return check_content(watch, &asked, content);
     }
     if let Some(OpenedObject {
