@@ -1,4 +1,4 @@
-//! Quotes text in messages: why an edit did not match, and commands that the user can copy.
+//! Quotes text: why an edit did not match, commands that the user can copy, and paths in globs.
 
 use crate::EditDifference;
 
@@ -58,4 +58,15 @@ pub fn shell_word(text: &str) -> String {
         c => c.to_string(),
     });
     format!("$'{}'", escaped.collect::<String>())
+}
+
+/// Returns a glob that matches exactly this path.
+#[must_use]
+pub fn literal_glob(path: &str) -> String {
+    let mut glob = String::with_capacity(path.len());
+    for character in path.chars() {
+        glob.extend("*?[]{}!,\\".contains(character).then_some('\\'));
+        glob.push(character);
+    }
+    glob
 }

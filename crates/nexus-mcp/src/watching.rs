@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use futures::stream::{BoxStream, select_all};
 use futures::{StreamExt, stream};
+use nexus_api::quoting::literal_glob;
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::Watch;
 use nexus_kernel::{Error, Result};
@@ -88,7 +89,7 @@ async fn changes(files: &ZoneClient, uri: String) -> Result<BoxStream<'static, S
     let path = resources::path(&uri)?;
     // A watch without patterns reports every change.
     let mut watch = Watch::default();
-    watch.query.patterns = Vec::from_iter((path != "/").then(|| literal(&path)));
+    watch.query.patterns = Vec::from_iter((path != "/").then(|| literal_glob(&path)));
     let feed = files.call(watch).await?;
     // The feed ends when the key is no longer valid or the zone is closed.
     let batches = stream::unfold((feed, uri), |(mut feed, uri)| async {
@@ -96,16 +97,4 @@ async fn changes(files: &ZoneClient, uri: String) -> Result<BoxStream<'static, S
         Some((uri.clone(), (feed, uri)))
     });
     Ok(batches.boxed())
-}
-
-/// Escapes a path, to form a glob that matches the path and everything below it.
-fn literal(path: &str) -> String {
-    let mut glob = String::new();
-    for c in path.chars() {
-        if "*?[]{}!,\\".contains(c) {
-            glob.push('\\');
-        }
-        glob.push(c);
-    }
-    glob
 }

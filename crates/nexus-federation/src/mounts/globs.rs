@@ -1,16 +1,7 @@
 //! Rewrites globs for a zone that is mounted somewhere in their range.
 
 use nexus_api::path::below;
-
-/// Returns a glob that matches exactly this path.
-pub(crate) fn escape(path: &str) -> String {
-    let mut glob = String::with_capacity(path.len());
-    for character in path.chars() {
-        glob.extend("*?[]{}!,\\".contains(character).then_some('\\'));
-        glob.push(character);
-    }
-    glob
-}
+use nexus_api::quoting::literal_glob;
 
 fn components(text: &str) -> impl Iterator<Item = &str> + Clone {
     text.split('/').filter(|name| !matches!(*name, "" | "."))
@@ -27,8 +18,8 @@ pub(crate) fn remainder(glob: &str, base: &str, directory: &str) -> String {
 /// Returns the absolute glob for `glob` below `directory`.
 pub(crate) fn within(directory: &str, glob: &str) -> String {
     match glob.trim_start_matches('/') {
-        "" => escape(directory),
-        glob => nexus_api::path::join(&escape(directory), glob),
+        "" => literal_glob(directory),
+        glob => nexus_api::path::join(&literal_glob(directory), glob),
     }
 }
 

@@ -7,6 +7,7 @@ use async_stream::{stream, try_stream};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::{BoxStream, SelectAll, select_all};
+use nexus_api::quoting::literal_glob;
 use nexus_api::{ChangeKind, ListMounts, Record, TreeEvent, WatchTree, ask};
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{Feed, Watch, WatchStart};
@@ -14,7 +15,6 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use crate::mounts::globs;
 use crate::mounts::mapping::rebase;
 
 /// The maximum number of mounts in one watch. Every event has a position for each.
@@ -194,7 +194,7 @@ impl Source {
         let mut watch = Watch::default();
         watch.query.start = after.map_or(WatchStart::Now, WatchStart::from);
         if self.via.is_empty() && self.path != "/" {
-            watch.query.patterns.push(globs::escape(&self.path));
+            watch.query.patterns.push(literal_glob(&self.path));
         }
         tree.clone().via(self.via.clone()).call(watch).await
     }

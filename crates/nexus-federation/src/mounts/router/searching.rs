@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use nexus_api::path::below;
+use nexus_api::quoting::literal_glob;
 use nexus_api::{
     At, DirEntry, GetSearchStatus, Glob, Grep, GrepMatch, Hit, SearchAnswer, SearchPassages,
     SearchStatus, StatPath, ask,
@@ -239,7 +240,7 @@ impl Router {
             search.path.clone().unwrap_or_else(|| "/".to_owned()),
         );
         if let Some((point, _)) = self.space.locate(who, &path, &search.at, true).await? {
-            let start = globs::escape(&point.path);
+            let start = literal_glob(&point.path);
             search
                 .include
                 .iter_mut()
