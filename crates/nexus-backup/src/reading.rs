@@ -11,7 +11,7 @@ use nexus_kernel::{ByteStream, Error, ObjectKey, ObjectStore, Result};
 use crate::bucket;
 use crate::manifest::ZoneBackup;
 use crate::names::blob_key;
-use crate::repository::{AT_ONCE, Repository, is_loss};
+use crate::repository::{AT_ONCE, Repository, unless_lost};
 
 /// The key prefix of blobs in a zone's object store.
 const BLOBS: &str = "b";
@@ -117,13 +117,11 @@ impl Repository {
             }),
             Contents::LeftIn(store) => store.head(&ObjectKey::new(key)?).await.map(|_| None),
         };
-        match read {
-            Err(error) if is_loss(&error) => {
-                lost.0.fetch_add(1, Ordering::Relaxed);
-                Ok((name, None))
-            }
-            read => Ok((name, read?)),
-        }
+        let Some(content) = unless_lost(read)? else {
+            lost.0.fetch_add(1, Ordering::Relaxed);
+            return Ok((name, None));
+        };
+        Ok((name, content))
     }
 }
 

@@ -294,10 +294,7 @@ impl Repository {
     }
 
     async fn sound_manifest(&self, key: &str) -> Result<Option<Manifest>> {
-        match self.manifest(key).await {
-            Err(error) if is_loss(&error) => Ok(None),
-            manifest => manifest.map(Some),
-        }
+        unless_lost(self.manifest(key).await)
     }
 
     /// Reads a data object and verifies its hash.
@@ -326,7 +323,10 @@ pub(crate) fn named_by(rows: &[Entry]) -> Result<Vec<BlobName>> {
     names.collect()
 }
 
-/// Returns whether the error means that data is missing or damaged, so that a retry cannot help.
-pub(crate) fn is_loss(error: &Error) -> bool {
-    [Kind::NotFound, Kind::Corrupt].contains(&error.kind())
+/// Returns `None` if the data is missing or damaged, so that a retry cannot help.
+pub(crate) fn unless_lost<T>(read: Result<T>) -> Result<Option<T>> {
+    match read {
+        Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Corrupt) => Ok(None),
+        read => read.map(Some),
+    }
 }

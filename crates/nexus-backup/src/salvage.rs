@@ -6,7 +6,7 @@ use nexus_archive::BlobName;
 use nexus_kernel::{Entry, Result, Timestamp};
 
 use crate::manifest::ZoneBackup;
-use crate::repository::{Repository, is_loss};
+use crate::repository::{Repository, unless_lost};
 
 impl ZoneBackup {
     /// Returns the time at which the zone was backed up.
@@ -34,12 +34,5 @@ impl Repository {
     /// Fails if the destination cannot be read.
     pub async fn salvage_blob(&self, name: &[u8]) -> Result<Option<Bytes>> {
         unless_lost(self.object(BlobName::new(name)?).await)
-    }
-}
-
-fn unless_lost<T>(read: Result<T>) -> Result<Option<T>> {
-    match read {
-        Err(error) if is_loss(&error) => Ok(None),
-        read => read.map(Some),
     }
 }
