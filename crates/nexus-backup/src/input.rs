@@ -25,11 +25,6 @@ pub fn of_stream<T>(read: Result<T>) -> Result<T> {
         let cause = std::error::Error::source(&error)
             .and_then(|source| source.downcast_ref::<io::Error>()?.get_ref())
             .and_then(|cause| cause.downcast_ref::<Error>());
-        let copy = cause.map(|cause| {
-            let copy = Error::new(cause.kind(), cause.message().to_owned());
-            let facts = cause.context().iter();
-            facts.fold(copy, |copy, (name, value)| copy.with(name, value))
-        });
-        copy.unwrap_or(error)
+        cause.map(Error::to_not_applied).unwrap_or(error)
     })
 }

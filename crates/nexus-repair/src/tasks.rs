@@ -29,10 +29,7 @@ impl Work<'_> {
                 match op {
                     Op::Put(key, value) => self.rows.put_if_absent(&key, &value, row.revision)?,
                     Op::Add(key, amount) => {
-                        let sum = self
-                            .rows
-                            .get(&key)?
-                            .map_or(0, |it| keys::last_number(&it.bytes));
+                        let sum = self.number(&key)?;
                         self.rows.put(
                             &key,
                             &(sum.cast_signed() + amount).to_be_bytes(),
