@@ -1,6 +1,5 @@
 //! The implementation of [`ObjectStore`] that stores blobs in an Azure container.
 
-use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -95,10 +94,6 @@ impl ObjectStore for AzureStore {
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
         let found = self.container.find(&self.name(key)).await?;
         Ok(self.container.external(found).meta(key.clone()))
-    }
-
-    async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
-        Ok(None)
     }
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {

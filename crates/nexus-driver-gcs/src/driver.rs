@@ -1,6 +1,5 @@
 //! The implementation of [`ObjectStore`] that stores blobs in a Google Cloud Storage bucket.
 
-use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -96,10 +95,6 @@ impl ObjectStore for GcsStore {
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
         let found = self.bucket.find(&self.name(key)).await?;
         Ok(self.bucket.external(found).meta(key.clone()))
-    }
-
-    async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
-        Ok(None)
     }
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {

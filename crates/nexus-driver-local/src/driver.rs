@@ -358,16 +358,6 @@ impl ObjectStore for LocalObjectStore {
         Ok(blocking(move || listing::list(&core, &prefix, after.as_ref(), limit)).await?)
     }
 
-    async fn copy(
-        &self,
-        from: &ObjectKey,
-        to: &ObjectKey,
-        options: PutOptions,
-    ) -> Result<PutOutcome> {
-        let blob = self.get(from, None).await?;
-        self.put(to, blob.body, options).await
-    }
-
     async fn scrub(&self) -> Result<Vec<String>> {
         self.empty_journal(Change::Renew).await?;
         Ok(Vec::new())

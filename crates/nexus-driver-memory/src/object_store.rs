@@ -1,7 +1,6 @@
 //! An in-memory implementation of [`ObjectStore`].
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -88,10 +87,6 @@ impl ObjectStore for MemoryObjectStore {
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
         Ok(self.find(key)?.meta(key))
-    }
-
-    async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
-        Ok(None)
     }
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {

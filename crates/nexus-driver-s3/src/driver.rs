@@ -1,6 +1,5 @@
 //! The implementation of [`ObjectStore`] that stores blobs in an S3 bucket.
 
-use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -111,10 +110,6 @@ impl ObjectStore for S3Store {
         let seen = self.bucket.head_object(&name).await?;
         let seen = seen.ok_or_else(|| self.missing(key))?;
         Ok(seen.object.meta(key.clone()))
-    }
-
-    async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
-        Ok(None)
     }
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {

@@ -350,16 +350,6 @@ impl ObjectStore for TieredStore {
         })
     }
 
-    async fn copy(
-        &self,
-        from: &ObjectKey,
-        to: &ObjectKey,
-        options: PutOptions,
-    ) -> Result<PutOutcome> {
-        let blob = self.get(from, None).await?;
-        self.put(to, blob.body, options).await
-    }
-
     async fn delete(&self, key: &ObjectKey) -> Result<bool>;
     async fn scrub(&self) -> Result<Vec<String>>;
     async fn sync(&self) -> Result<()>;

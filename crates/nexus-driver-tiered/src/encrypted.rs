@@ -1,7 +1,6 @@
 //! Encrypts the objects of a bucket prefix on the node. `docs/internals/object-stores.md` specifies
 //! the format.
 
-use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -127,10 +126,6 @@ impl ObjectStore for EncryptedStore {
         Ok(plain_meta(key.clone(), &stored))
     }
 
-    async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
-        Ok(None)
-    }
-
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         self.bucket.delete(&self.stored_name(key)?).await
     }
@@ -156,16 +151,6 @@ impl ObjectStore for EncryptedStore {
     }
 
     /// Encrypts the blob again, because its encryption key depends on its name.
-    async fn copy(
-        &self,
-        from: &ObjectKey,
-        to: &ObjectKey,
-        options: PutOptions,
-    ) -> Result<PutOutcome> {
-        let body = self.get(from, None).await?.body;
-        self.put(to, body, options).await
-    }
-
     async fn scrub(&self) -> Result<Vec<String>> {
         self.bucket.scrub().await
     }

@@ -270,16 +270,6 @@ impl ObjectStore for MovingStore {
         Ok(merge_pages(old, new, limit))
     }
 
-    async fn copy(
-        &self,
-        from: &ObjectKey,
-        to: &ObjectKey,
-        options: PutOptions,
-    ) -> Result<PutOutcome> {
-        let blob = self.get(from, None).await?;
-        self.put(to, blob.body, options).await
-    }
-
     async fn scrub(&self) -> Result<Vec<String>> {
         let from = self.stores.from.scrub().await?;
         Ok([from, self.stores.to.scrub().await?].concat())

@@ -67,7 +67,10 @@ pub trait ObjectStore: Send + Sync + 'static {
     /// directly. The store may return `None` at any time, for example while the bytes are still in
     /// a write-ahead log, and returns `None` for a missing blob. The opened file never changes,
     /// even if the blob is later replaced or deleted.
-    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
+    async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
+        let _ = key;
+        Ok(None)
+    }
 
     /// Removes a blob and returns whether it existed.
     async fn delete(&self, key: &ObjectKey) -> Result<bool>;
@@ -81,13 +84,16 @@ pub trait ObjectStore: Send + Sync + 'static {
         limit: usize,
     ) -> Result<ObjectPage>;
 
-    /// Copies a blob inside the store.
+    /// Copies a blob inside the store. By default, it is read and stored again.
     async fn copy(
         &self,
         from: &ObjectKey,
         to: &ObjectKey,
         options: PutOptions,
-    ) -> Result<PutOutcome>;
+    ) -> Result<PutOutcome> {
+        let blob = self.get(from, None).await?;
+        self.put(to, blob.body, options).await
+    }
 
     /// Erases the remains of deleted blobs from the store's files. Returns one sentence for each
     /// place where such data may remain.

@@ -133,16 +133,6 @@ impl ObjectStore for Replicated {
             .lasting(self.own.list(prefix, after, limit).await)
     }
 
-    async fn copy(
-        &self,
-        from: &ObjectKey,
-        to: &ObjectKey,
-        options: PutOptions,
-    ) -> Result<PutOutcome> {
-        self.put(to, self.get(from, None).await?.body, options)
-            .await
-    }
-
     async fn scrub(&self) -> Result<Vec<String>> {
         self.leader.lasting(self.own.scrub().await)
     }

@@ -1,7 +1,6 @@
 //! The object store of one zone in PostgreSQL, with one row per blob. Every put is durable when it
 //! is acknowledged.
 
-use std::fs::File;
 use std::ops::Range;
 
 use async_trait::async_trait;
@@ -112,10 +111,6 @@ impl ObjectStore for Blobs {
         Ok(self.get(key, Some(0..0)).await?.meta)
     }
 
-    async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
-        Ok(None)
-    }
-
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         let delete =
             query("DELETE FROM nexus_store_blobs WHERE zone = $1 AND key = $2 RETURNING 1");
@@ -152,16 +147,6 @@ impl ObjectStore for Blobs {
                 .map(meta)
                 .collect::<Result<_>>()?,
         })
-    }
-
-    async fn copy(
-        &self,
-        from: &ObjectKey,
-        to: &ObjectKey,
-        options: PutOptions,
-    ) -> Result<PutOutcome> {
-        self.put(to, self.get(from, None).await?.body, options)
-            .await
     }
 
     async fn sync(&self) -> Result<()> {

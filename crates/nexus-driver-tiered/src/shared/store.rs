@@ -1,6 +1,5 @@
 //! The object store of one shared zone. Every change is durable when it returns.
 
-use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -262,10 +261,6 @@ impl ObjectStore for SharedStore {
         new.or(old).ok_or_else(|| missing(key))
     }
 
-    async fn local_file(&self, _: &ObjectKey) -> Result<Option<File>> {
-        Ok(None)
-    }
-
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         let (zone, owned) = (Arc::clone(&self.0), key.clone());
         let delete = async move { zone.delete(&owned).await };
@@ -281,16 +276,6 @@ impl ObjectStore for SharedStore {
         let old = self.0.old.list(prefix, after, limit).await?;
         let new = self.0.index.list(prefix, after, limit).await?;
         Ok(merge_pages(old, new, limit))
-    }
-
-    async fn copy(
-        &self,
-        from: &ObjectKey,
-        to: &ObjectKey,
-        options: PutOptions,
-    ) -> Result<PutOutcome> {
-        self.put(to, self.get(from, None).await?.body, options)
-            .await
     }
 
     async fn scrub(&self) -> Result<Vec<String>> {
