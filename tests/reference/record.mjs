@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const story = join(here, 'filesystem.json');
-const described = join(here, '../../crates/nexus-mcp/src/filesystem/tools.json');
+const described = join(here, '../../crates/nexus-mcp-engine/src/filesystem/tools.json');
 const server = createRequire(join(process.cwd(), 'x.js')).resolve('@modelcontextprotocol/server-filesystem/dist/index.js');
 const { version } = JSON.parse(readFileSync(join(dirname(server), '../package.json')));
 

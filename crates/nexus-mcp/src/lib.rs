@@ -1,93 +1,89 @@
-//! A Model Context Protocol (MCP) server that offers the files of a zone to AI agents as tools.
-//! This crate is meant for users who embed Nexus.
+//! Serves a [`Zone`] of this process over the Model Context Protocol, without a node. This crate is meant
+//! for users who embed Nexus. It only joins the protocol, `nexus-mcp-engine`, to the zone's handlers.
 //!
-//! The tools are few, and take the same arguments as the file tools that agents already know. One
-//! table in [`tools`] drives both `tools/list` and `tools/call`. The caller is identified by a
-//! [`Context`](nexus_service_api::Context), which the embedding HTTP server must add to each
-//! request's extensions. The tools reach the zone only through its dispatcher, so the zone may be
-//! on another node.
-//!
-//! The `write` tool replaces a file only if the caller has read it; see [`read_history`].
+//! The embedding HTTP server must add the caller's `Context` to each request's extensions.
 #![deny(missing_docs)]
 
+use std::convert::Infallible;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
-use rmcp::transport::streamable_http_server::session::local::{LocalSessionManager, SessionConfig};
-use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::Full;
+use http_body_util::combinators::BoxBody;
+use nexus_app::Local;
+use nexus_dispatch::Dispatcher;
+use nexus_fs::Zone;
+use nexus_mcp_engine::{Endpoint as Inner, session_manager};
+pub use nexus_mcp_engine::{
+    Handler, Offered, Operations, Profile, SESSION_IDLE_MAX, SESSIONS_MAX, Service, WorkflowTool,
+    config,
+};
 use tokio_util::sync::CancellationToken;
-
-mod answer;
-mod conversations;
-#[cfg(feature = "embedding")]
-mod embedding;
-mod endpoint;
-mod fair_map;
-mod files;
-mod filesystem;
-mod guard;
-mod handler;
-mod line_endings;
-mod lookalike;
-mod memory;
-mod operations;
-mod paths;
-mod profile;
-mod prompts;
-mod read_history;
-mod resources;
-mod rewrite;
-mod schema;
-mod skills;
-mod text_file;
-mod tools;
-mod watching;
-mod workflows;
-
-#[cfg(feature = "embedding")]
-pub use embedding::{handler_factory, service};
-pub use endpoint::Endpoint;
-pub use handler::Handler;
-pub use nexus_api::WorkflowTool;
-pub use operations::{Offered, Operations};
-pub use profile::Profile;
 
 // The names under which these items were first released.
 #[doc(hidden)]
-pub use Handler as Door;
-#[cfg(feature = "embedding")]
-#[doc(hidden)]
-pub use handler_factory as doors;
+pub use self::{Handler as Door, handler_factory as doors};
 
-/// The maximum number of open MCP connections. Protocol versions from 2026-07-28 on are stateless
-/// and do not use any.
-pub const SESSIONS_MAX: usize = 1_000;
-/// An MCP connection is closed after this long without a request. The time allows for a person's
-/// long pauses.
-pub const SESSION_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
-
-/// An HTTP service that handles MCP requests. Each request must have a
-/// [`Context`](nexus_service_api::Context) among its extensions.
-pub type Service = StreamableHttpService<Handler, LocalSessionManager>;
-
-fn session_manager() -> Arc<LocalSessionManager> {
-    let mut sessions = SessionConfig::default();
-    sessions.keep_alive = Some(SESSION_IDLE_MAX);
-    let mut manager = LocalSessionManager::default();
-    manager.session_config = sessions;
-    Arc::new(manager)
+/// Creates a service that serves a zone with the tools of `profile` until `closing` is cancelled.
+/// Above [`SESSIONS_MAX`] it refuses new MCP connections, whereas an [`Endpoint`] evicts old ones.
+#[must_use]
+pub fn service(
+    zone: Zone,
+    profile: Profile,
+    operations: Option<Arc<dyn Operations>>,
+    closing: CancellationToken,
+) -> Service {
+    let factory = handler_factory(zone, profile, operations);
+    Service::new(factory, session_manager(), config(closing))
 }
 
-/// Returns the configuration of the MCP HTTP transport.
-#[must_use]
-pub fn config(closing: CancellationToken) -> StreamableHttpServerConfig {
-    // The `Host` header is not checked, because a node may have any name and every request needs a
-    // key. Requests from web pages on other hosts are refused even with a key.
-    StreamableHttpServerConfig::default()
-        .disable_allowed_hosts()
-        .with_allowed_origins(["http://localhost:*", "http://127.0.0.1:*", "http://[::1]:*"])
-        .with_json_response(true)
-        // The embedding server has already read the body and applied its own size limit.
-        .with_max_request_body_bytes(usize::MAX)
-        .with_cancellation_token(closing)
+/// Returns a factory that creates a [`Handler`] for each MCP connection, up to [`SESSIONS_MAX`] at
+/// a time.
+pub fn handler_factory(
+    zone: Zone,
+    profile: Profile,
+    operations: Option<Arc<dyn Operations>>,
+) -> impl Fn() -> io::Result<Handler> + Clone {
+    let dispatcher = Arc::new(Local::of_files(zone));
+    Handler::factory(dispatcher, profile, operations, SESSIONS_MAX)
+}
+
+/// An MCP endpoint that, unlike [`service`], never refuses a new MCP connection, but evicts an old one.
+#[derive(Clone)]
+pub struct Endpoint(Inner);
+
+impl Endpoint {
+    /// Creates an endpoint that serves a zone with the tools of `profile` until `closing` is
+    /// cancelled.
+    #[must_use]
+    pub fn new(
+        zone: Zone,
+        profile: Profile,
+        operations: Option<Arc<dyn Operations>>,
+        closing: CancellationToken,
+    ) -> Self {
+        let dispatcher = Arc::new(Local::of_files(zone));
+        Self::with_dispatcher(dispatcher, profile, operations, closing)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_dispatcher(
+        dispatcher: Arc<dyn Dispatcher>,
+        profile: Profile,
+        more: Option<Arc<dyn Operations>>,
+        closing: CancellationToken,
+    ) -> Self {
+        Self(Inner::with_dispatcher(dispatcher, profile, more, closing))
+    }
+
+    /// Handles an HTTP request.
+    pub async fn handle(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> Response<BoxBody<Bytes, Infallible>> {
+        self.0.handle(request).await
+    }
 }

@@ -148,7 +148,7 @@ pub(crate) async fn serve_in_other(
 fn keep_open_for(zone: &OpenZone, protocol: Protocol, answer: Response) -> Response {
     let in_use = zone.in_use(
         match protocol == Protocol::Mcp && answer.status().is_success() {
-            true => nexus_mcp::SESSION_IDLE_MAX,
+            true => nexus_mcp_engine::SESSION_IDLE_MAX,
             false => Duration::ZERO,
         },
     );

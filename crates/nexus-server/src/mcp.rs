@@ -11,7 +11,7 @@ use axum::routing::any;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, ORIGIN};
 use http_body_util::Full;
-use nexus_mcp::{Endpoint, Operations, Profile};
+use nexus_mcp_engine::{Endpoint, Operations, Profile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use http::Extensions;
 use nexus_app::{App, Gauges, Limits, ServedZone, Services};
 use nexus_dispatch::{Dispatcher, Idempotency, ZoneClient};
 use nexus_kernel::{Error, Result};
-use nexus_mcp::{Endpoint, Profile};
+use nexus_mcp_engine::{Endpoint, Profile};
 use nexus_resources::memory::Pool;
 use nexus_service_api::{Context, Principal};
 

@@ -9,7 +9,7 @@ use super::Program;
 /// The reference server's recorded responses to a sequence of calls. `record.mjs`, in the same
 /// folder, explains how to record them again.
 const STORY: &str = include_str!("../../reference/filesystem.json");
-const TOOLS: &str = include_str!("../../../crates/nexus-mcp/src/filesystem/tools.json");
+const TOOLS: &str = include_str!("../../../crates/nexus-mcp-engine/src/filesystem/tools.json");
 
 /// A client written for the reference filesystem server finds the same tools and gets the same
 /// results.

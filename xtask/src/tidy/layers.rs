@@ -23,6 +23,7 @@ const FEDERATION: &str = "nexus-federation";
 const PLACEMENT: &str = "nexus-placement";
 const TYPES: &str = "nexus-types";
 const FUSE_ENGINE: &str = "nexus-fuse-engine";
+const MCP_ENGINE: &str = "nexus-mcp-engine";
 const FS: &str = "nexus-fs";
 const KNOWLEDGE: &str = "nexus-knowledge";
 const SERVICES: &str = "nexus-services";
@@ -131,7 +132,7 @@ const BELOW_SERVER: &[&str] = &[
     TYPES,
     CONSOLE,
     "nexus-jsonrpc",
-    "nexus-mcp",
+    MCP_ENGINE,
     "nexus-proto",
 ];
 const BELOW_CLI: &[&str] = &[
@@ -193,7 +194,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
         FUSE_ENGINE => &[KERNEL, TYPES],
         "nexus-fuse" => &[KERNEL, SERVICE_API, FS, FUSE_ENGINE],
-        "nexus-mcp" => &[KERNEL, API, SERVICE_API, TYPES, FS, DISPATCH, APP],
+        MCP_ENGINE => &[KERNEL, API, SERVICE_API, TYPES, FS, DISPATCH],
+        "nexus-mcp" => &[FS, DISPATCH, APP, MCP_ENGINE],
         DISPATCH => BELOW_DISPATCH,
         FEDERATION => BELOW_FEDERATION,
         "nexus-jsonrpc" | "nexus-s3" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],

@@ -8,7 +8,7 @@ use crate::sources::is_name;
 
 const PROTOCOLS: [&str; 3] = [
     "crates/nexus-jsonrpc/src/",
-    "crates/nexus-mcp/src/",
+    "crates/nexus-mcp-engine/src/",
     "crates/nexus-server/src/",
 ];
 

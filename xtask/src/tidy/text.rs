@@ -85,7 +85,7 @@ fn feature_switches(file: &SourceFile) -> Vec<Finding> {
         return Vec::new();
     }
     let message = "features are switched in nexus-node's drivers.rs, built_in.rs, frontends.rs and cluster.rs, in the \
-                   lib.rs of nexus-backends and nexus-mcp, and inside driver crates only, \
+                   lib.rs of nexus-backends, and inside driver crates only, \
                    so that no other crate has builds that nobody tests";
     file.lines()
         .filter(|(_, line)| is_feature_switch(line))
@@ -101,7 +101,6 @@ fn is_feature_switch(line: &str) -> bool {
 fn may_switch_features(path: &str) -> bool {
     path.starts_with("crates/nexus-driver-")
         || path == "crates/nexus-backends/src/lib.rs"
-        || path == "crates/nexus-mcp/src/lib.rs"
         || [
             "drivers.rs",
             "drivers/built_in.rs",

@@ -10,7 +10,7 @@ use nexus_app::encoded::schemas::schema_of_request;
 use nexus_app::encoded::{Served, catalog};
 use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Result};
-use nexus_mcp::{Offered, Operations, WorkflowTool};
+use nexus_mcp_engine::{Offered, Operations, WorkflowTool};
 use nexus_service_api::Context;
 use serde_json::{Map, Value};
 

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::header::CACHE_CONTROL;
 use nexus_kernel::{Error, Kind};
-use nexus_mcp::Profile;
+use nexus_mcp_engine::Profile;
 use nexus_service_api::Rights;
 use serde_json::{Value, json};
 

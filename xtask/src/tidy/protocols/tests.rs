@@ -19,13 +19,13 @@ fn a_session_in_protocol_code_is_found() {
 #[test]
 fn the_application_and_tests_may_use_a_session() {
     assert!(lines("crates/nexus-app/src/files.rs", USES).is_empty());
-    assert!(lines("crates/nexus-mcp/src/files/tests.rs", USES).is_empty());
+    assert!(lines("crates/nexus-mcp-engine/src/files/tests.rs", USES).is_empty());
     let inline = format!("#[cfg(test)]\nmod tests {{\n{USES}}}\n");
-    assert!(lines("crates/nexus-mcp/src/files.rs", &inline).is_empty());
+    assert!(lines("crates/nexus-mcp-engine/src/files.rs", &inline).is_empty());
 }
 
 #[test]
 fn comments_strings_and_longer_names_are_not_found() {
     let text = "/// No `Session` here.\nlet header = \"Mcp-Session-Id\";\nstruct SessionId;\n";
-    assert!(lines("crates/nexus-mcp/src/http.rs", text).is_empty());
+    assert!(lines("crates/nexus-mcp-engine/src/http.rs", text).is_empty());
 }

@@ -1,7 +1,7 @@
 //! Tests how MCP connections are closed and evicted.
 
 use http::StatusCode;
-use nexus_mcp::SESSIONS_MAX;
+use nexus_mcp_engine::SESSIONS_MAX;
 use nexus_service_api::Rights;
 use serde_json::json;
 

@@ -41,7 +41,8 @@ pub struct Handler {
 impl Handler {
     /// Returns a factory that creates a handler for each MCP connection, up to `sessions_max` at a
     /// time.
-    pub(crate) fn factory(
+    #[doc(hidden)]
+    pub fn factory(
         dispatcher: Arc<dyn Dispatcher>,
         profile: Profile,
         operations: Option<Arc<dyn Operations>>,

@@ -21,7 +21,7 @@ use crate::{Operations, Profile, SESSIONS_MAX, Service, config, session_manager}
 
 pub(crate) const SESSION: &str = "mcp-session-id";
 
-/// An MCP endpoint that, unlike [`service`](crate::service), never refuses a new MCP connection.
+/// An MCP endpoint that never refuses a new MCP connection.
 /// Many clients never close their connections, so above [`SESSIONS_MAX`] the key with the most
 /// connections loses its least recently used one.
 #[derive(Clone)]
@@ -33,7 +33,6 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Creates an endpoint that sends the tools' requests to `dispatcher`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_dispatcher(
         dispatcher: Arc<dyn Dispatcher>,
