@@ -16,7 +16,7 @@ use nexus_service_api::helpers::read_body;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
-use super::{CachedFile, DiskCache, Name};
+use super::{DiskCache, Name};
 use crate::config::KEPT_BLOB_BYTES_MAX;
 
 struct Layer {
@@ -26,21 +26,12 @@ struct Layer {
 }
 
 impl DiskCache {
-    /// Returns `below` with this cache in front of it. All changes must go through the result, whose
-    /// copies are deleted when it is dropped.
+    /// Returns `below` with this cache in front of it. Each read checks its copy with `head`, which should
+    /// be cheap. Copies are deleted with their blobs, and when the result is dropped.
     #[must_use]
     pub fn over(self: &Arc<Self>, below: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
         let (cache, id) = (Arc::clone(self), self.entropy.id());
         Arc::new(Layer { cache, id, below })
-    }
-}
-
-/// Deletes a copy when a change ends, however it ends. A read in progress then keeps no copy either.
-struct Changing<'a>(&'a Layer, &'a ObjectKey);
-
-impl Drop for Changing<'_> {
-    fn drop(&mut self) {
-        self.0.cache.copies.remove(&self.0.name(self.1));
     }
 }
 
@@ -49,14 +40,34 @@ impl Layer {
         (self.id, key.clone())
     }
 
-    async fn keep(&self, meta: ObjectMeta, bytes: Bytes) -> Option<CachedFile> {
-        let cache = Arc::clone(&self.cache);
-        let written = spawn_blocking(move || cache.write(meta, &bytes)).await;
-        written.ok()?.unwrap_or_else(|error| {
-            let folder = self.cache.config.folder.display();
-            tracing::warn!(%error, %folder, "cannot write to the disk cache; check `object_cache`");
-            None
-        })
+    /// Returns `None` if there is no intact copy of this version of a blob.
+    async fn read(&self, meta: &ObjectMeta) -> Option<Bytes> {
+        let copy = self.cache.copies.get(&self.name(&meta.key));
+        let copy = copy.filter(|copy| copy.meta == *meta)?;
+        let read = spawn_blocking(move || copy.read()).await.ok()?;
+        match &read {
+            Ok(_) => _ = self.cache.hits.fetch_add(1, Ordering::Relaxed),
+            Err(error) => {
+                tracing::warn!(%error, "a copy in the disk cache is unreadable; reading from the bucket")
+            }
+        }
+        read.ok()
+    }
+
+    async fn keep(&self, meta: &ObjectMeta, bytes: Bytes) {
+        let (cache, owned, name) = (Arc::clone(&self.cache), meta.clone(), self.name(&meta.key));
+        match spawn_blocking(move || cache.write(owned, &bytes)).await {
+            Ok(Ok(Some(copy))) => self.cache.copies.insert(name.clone(), Arc::new(copy)),
+            Ok(Err(error)) => {
+                let folder = self.cache.config.folder.display();
+                tracing::warn!(%error, %folder, "cannot write to the disk cache; check `object_cache`");
+            }
+            _ => {}
+        }
+        // The blob may have been erased during the download.
+        if self.below.head(&meta.key).await.is_err() {
+            self.cache.copies.remove(&name);
+        }
     }
 
     fn emptying(&self) -> impl FnOnce() + use<> {
@@ -82,39 +93,21 @@ fn part(meta: ObjectMeta, bytes: &Bytes, range: Option<Range<u64>>) -> Result<Bl
 #[nexus_macros::forward(self.below)]
 #[async_trait]
 impl ObjectStore for Layer {
-    async fn put(&self, key: &ObjectKey, body: ByteStream, how: PutOptions) -> Result<PutOutcome> {
-        let _changing = Changing(self, key);
-        self.below.put(key, body, how).await
-    }
-
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
-        let (copies, name) = (&self.cache.copies, self.name(key));
-        let vacant = loop {
-            let (meta, read) = match copies.get_value_or_guard_async(&name).await {
-                Ok(copy) => (copy.meta.clone(), spawn_blocking(move || copy.read()).await),
-                Err(vacant) => break vacant,
-            };
-            if let Ok(Ok(bytes)) = &read {
-                self.cache.hits.fetch_add(1, Ordering::Relaxed);
-                return part(meta, bytes, range);
-            }
-            tracing::warn!(error = ?read, "a copy in the disk cache is unreadable; reading from the bucket");
-            copies.remove(&name);
+        let meta = match self.below.head(key).await {
+            Ok(meta) if meta.size <= KEPT_BLOB_BYTES_MAX => meta,
+            _ => return self.below.get(key, range).await,
         };
-        let Blob { meta, body, .. } = match self.below.get(key, None).await? {
-            blob if blob.meta.size <= KEPT_BLOB_BYTES_MAX => blob,
-            _ if range.is_some() => return self.below.get(key, range).await,
-            blob => return Ok(blob),
-        };
+        if let Some(bytes) = self.read(&meta).await {
+            return part(meta, &bytes, range);
+        }
+        let Blob { meta, body, .. } = self.below.get(key, None).await?;
         let bytes = read_body(body, meta.size as usize).await?;
         let Some(bytes) = bytes.filter(|bytes| bytes.len() as u64 == meta.size) else {
             let message = "an object in the bucket has the wrong size; restore it from a backup";
             return Err(Error::corrupt(message).with("key", key));
         };
-        if let Some(copy) = self.keep(meta.clone(), bytes.clone()).await {
-            // This fails if the blob was changed meanwhile.
-            _ = vacant.insert(Arc::new(copy));
-        }
+        self.keep(&meta, bytes.clone()).await;
         part(meta, &bytes, range)
     }
 
@@ -127,22 +120,20 @@ impl ObjectStore for Layer {
     }
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
-        let _changing = Changing(self, key);
-        self.below.delete(key).await
-    }
-
-    async fn copy(&self, from: &ObjectKey, to: &ObjectKey, how: PutOptions) -> Result<PutOutcome> {
-        let _changing = Changing(self, to);
-        self.below.copy(from, to, how).await
+        let deleted = self.below.delete(key).await;
+        self.cache.copies.remove(&self.name(key));
+        deleted
     }
 
     async fn scrub(&self) -> Result<Vec<String>> {
-        // A deletion that was cancelled may have taken effect after the blob was read again.
+        // An overwrite or a cancelled deletion leaves a copy that is never served.
         _ = spawn_blocking(self.emptying()).await;
         self.below.scrub().await
     }
 
     fn capabilities(&self) -> Capabilities;
+    async fn put(&self, key: &ObjectKey, body: ByteStream, how: PutOptions) -> Result<PutOutcome>;
+    async fn copy(&self, from: &ObjectKey, to: &ObjectKey, how: PutOptions) -> Result<PutOutcome>;
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
     async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
     async fn list(

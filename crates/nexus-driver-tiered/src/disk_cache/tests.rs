@@ -1,5 +1,4 @@
 use nexus_driver_memory::MemoryObjectStore;
-use nexus_kernel::Kind;
 use nexus_service_api::{SystemClock, SystemEntropy};
 use nexus_testkit::object_store::{Store, assert_missing, key, put, read};
 use tempfile::TempDir;
@@ -44,7 +43,7 @@ async fn write_and_read(store: &Store, name: &str) {
 }
 
 #[tokio::test]
-async fn a_damaged_copy_is_replaced_and_a_copy_does_not_hide_a_lost_object() {
+async fn a_damaged_or_outdated_copy_is_not_served() {
     let ((cache, disk), bucket) = (cache(), bucket());
     let store = cache.over(bucket.clone());
     write_and_read(&store, "a").await;
@@ -54,10 +53,14 @@ async fn a_damaged_copy_is_replaced_and_a_copy_does_not_hide_a_lost_object() {
     fs::write(&files(&disk)[0], bytes).unwrap();
     assert_eq!(read(&store, "a").await.unwrap(), "secret");
 
-    assert!(bucket.delete(&key("a")).await.unwrap());
     assert_eq!(read(&store, "a").await.unwrap(), "secret");
-    let lost = store.get_uncached(&key("a")).await.err().unwrap();
-    assert_eq!(lost.kind(), Kind::NotFound);
+    assert_eq!(cache.hits.load(Ordering::Relaxed), 1);
+    assert!(store.get_uncached(&key("a")).await.unwrap().is_some());
+
+    put(&bucket, "a", "public").await;
+    assert_eq!(read(&store, "a").await.unwrap(), "public");
+    assert!(bucket.delete(&key("a")).await.unwrap());
+    assert_missing(&store, "a").await;
 }
 
 #[tokio::test]
@@ -88,13 +91,12 @@ async fn a_read_that_overlaps_a_deletion_leaves_no_copy() {
 }
 
 #[tokio::test]
-async fn the_repair_of_a_damaged_object_takes_effect() {
-    let ((cache, _disk), bucket) = (cache(), bucket());
-    let store = cache.over(bucket.clone());
-    for content in ["damaged", "repaired"] {
-        put(&bucket, "a", content).await;
-        assert_eq!(read(&store, "a").await.unwrap(), content);
-    }
+async fn a_damaged_object_is_not_kept() {
+    let (cache, disk) = cache();
+    let store = cache.over(bucket());
+    put(&store, "a", "damaged").await;
+    assert_eq!(read(&store, "a").await.unwrap(), "damaged");
+    assert!(files(&disk).is_empty());
 }
 
 #[tokio::test]
