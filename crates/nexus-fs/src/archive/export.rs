@@ -102,7 +102,7 @@ impl Session {
         Ok(Held {
             exporting: None,
             _place: place,
-            _reserved: memory::reserve(WORKING_BYTES).await?,
+            _reserved: self.tenant().scope(memory::reserve(WORKING_BYTES)).await?,
             _pinned: pinned,
         })
     }
