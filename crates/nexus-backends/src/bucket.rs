@@ -31,8 +31,9 @@ const OTHER_CACHE: &str = "bucket-cache-before";
 
 /// Does what a node must do before it serves, if it may have a bucket.
 pub async fn prepare(config: &Config) -> Result<()> {
+    encryption::check_data_key(config).await?;
     shared::remove_old_cache(config).await;
-    encryption::check_data_key(config).await
+    Ok(())
 }
 
 /// Opens the object store of the zone in `metastore`, and the store from which contents are being

@@ -65,6 +65,7 @@ pub struct Config {
     pub member: MemberConfig,
     /// Whether this configuration is for a zone other than the root zone. A node may have a
     /// thousand such zones.
+    #[doc(hidden)]
     pub is_one_of_many: bool,
     /// The stores that hold the zone.
     pub stores: StoreConfig,
@@ -76,6 +77,7 @@ pub struct Config {
     pub keeps_adopted: bool,
     /// Whether the zone's metastore is empty, in which case any contents in its bucket belong to
     /// metadata that was lost.
+    #[doc(hidden)]
     pub lacks_metadata: bool,
     /// Whether the node rejects all changes, and reads its bucket without owning it.
     pub read_only: bool,
@@ -90,6 +92,7 @@ pub struct Config {
     /// Whether the record store's database holds the SQL tables of all zones.
     pub shares_records: bool,
     /// The hosts to which automation may send HTTP requests.
+    #[doc(hidden)]
     pub outbound_hosts: AllowedHosts,
     /// The message brokers that exporters may use, each as `scheme://host:port`.
     pub outbound_brokers: Vec<String>,
@@ -98,12 +101,14 @@ pub struct Config {
     /// Whether new personal directories are private.
     pub private_directories: bool,
     /// The settings for search and its models.
+    #[doc(hidden)]
     pub search: SearchConfig,
     /// The cache store, which holds data that may be lost at any time.
     pub cache_store: StoreUri,
     /// The URI prefixes of the external stores that may be attached.
     pub mountable: Vec<String>,
     /// The applications with which people connect their accounts.
+    #[doc(hidden)]
     pub oauth_apps: Vec<oauth_apps::OAuthAppConfig>,
     /// The source of the master keys, which encrypt stored credentials and the keys of buckets.
     pub master_key: Option<KeySource>,
@@ -125,6 +130,7 @@ pub struct Config {
     /// Whether new contents are compressed. `None` means only on a single node.
     pub compresses: Option<bool>,
     /// The allocator for the buffers of large reads and writes.
+    #[doc(hidden)]
     pub buffers: BufferConfig,
     /// The limits on buffered writes to open files.
     pub handles: HandleConfig,
@@ -145,6 +151,7 @@ pub struct Config {
     /// The log level and format.
     pub log: LogConfig,
     /// The settings for slow-request logging, traces and diagnostics.
+    #[doc(hidden)]
     pub observing: ObservingConfig,
     /// How long a shutdown waits for requests in progress.
     pub shutdown_deadline: Duration,

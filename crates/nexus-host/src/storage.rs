@@ -114,15 +114,17 @@ impl Storage {
             (Some(zone), _) => zone.check_not_shared().map(|()| &self.backend)?,
             (None, _) => &self.backend,
         };
-        let (mut open, folder) = (backend.open(zone).await?, self.folder_of(zone));
-        open.records = match (zone, &self.records) {
-            // The tables belong to the leader, or to the node whose data this one has copied.
-            _ if open.is_read_only => None,
-            (Some(zone), Some(shared)) => Some(shared.zone(&zone.id)),
-            _ => self
+        // This comes first, so that a wrong URL takes no bucket over.
+        let records = match (zone, &self.records, self.folder_of(zone)) {
+            (Some(zone), Some(shared), _) => Some(shared.zone(&zone.id)),
+            (_, _, None) if backend.capabilities().is_shared => None,
+            (_, _, folder) => self
                 .drivers
                 .record_store(zone, &folder.unwrap_or_default())?,
         };
+        let mut open = backend.open(zone).await?;
+        // The tables belong to the leader, or to the node whose data this one has copied.
+        open.records = records.filter(|_| !open.is_read_only);
         Ok(open)
     }
 }

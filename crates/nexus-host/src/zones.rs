@@ -235,8 +235,10 @@ impl ZoneHost for ZoneStores {
             records.erase(&zone.id).await?;
         }
         // Contents that a backup refers to are deleted with the last such backup.
+        let folder = self.environment.storage.folder_of(Some(zone));
+        let has_bucket = zone.bucket.is_some() && folder.is_some_and(|it| it.exists());
         let is_in_backup = match &self.environment.backups.own_bucket {
-            Some(own) if zone.bucket.is_some() => own.refers_to(&zone.id).await?,
+            Some(own) if has_bucket => own.refers_to(&zone.id).await?,
             _ => false,
         };
         self.backend().erase(zone, is_in_backup).await

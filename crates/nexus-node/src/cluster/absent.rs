@@ -15,3 +15,7 @@ pub(crate) async fn run(_: &Config, _: super::ClusterCommand) -> Result<String> 
 pub(super) async fn join(_: &Config, _: &Services, _: CancellationToken) -> Result<Joined> {
     Err(Error::unsupported(ABSENT))
 }
+
+pub(super) fn check(_: &Config) -> Result<()> {
+    Err(Error::unsupported(ABSENT))
+}

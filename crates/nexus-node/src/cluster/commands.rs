@@ -3,7 +3,8 @@
 
 use nexus_api::ROOT_ZONE;
 use nexus_backends::access::Joined;
-use nexus_backends::raft::setup::{check, enter, init, recover};
+pub(super) use nexus_backends::raft::setup::check;
+use nexus_backends::raft::setup::{enter, init, recover};
 use nexus_backends::raft::{self, Admin, on_member_disk};
 use nexus_config::Config;
 use nexus_driver_raft::reports;
@@ -22,7 +23,6 @@ pub(super) async fn join(
     services: &Services,
     stop: CancellationToken,
 ) -> Result<Joined> {
-    check(config)?;
     if let Err(error) = member::leave_marker(&config.data)
         && !config.requires_cluster
     {

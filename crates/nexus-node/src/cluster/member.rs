@@ -53,6 +53,7 @@ pub(crate) async fn start(
         restoring::check_finished(data)?;
         (folder, Some(Replicas::InDatabase))
     } else {
+        commands::check(config)?;
         let replicas = config.member.replicas.map(Replicas::Exactly);
         (DataFolder::open_of_member(data)?, replicas)
     };
