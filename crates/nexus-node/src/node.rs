@@ -330,6 +330,7 @@ impl MountedZone {
 async fn stand_by(config: &Config) -> Result<Access> {
     Node::check(config)?;
     listen(config.listen).await?;
+    bucket::prepare(config).await?;
     access::wait_for(config).await
 }
 

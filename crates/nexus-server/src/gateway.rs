@@ -136,20 +136,16 @@ impl Gauges for AllGauges {
         let Some(gateway) = self.0.upgrade() else {
             return Vec::new();
         };
-        let root = gateway.root.read().clone();
-        let root = root.or_else(|| Some(gateway.readers.reader(false)?.root));
-        let mut all: Vec<_> = root
-            .iter()
-            .flat_map(|root| root.gauges().sample())
-            .collect();
+        let sample = |zone: Shared| zone.gauges().sample();
+        let (root, own) = (gateway.root.read().clone(), gateway.health.sample());
+        let (mut all, rest) = match (root, gateway.readers.reader(false)) {
+            (Some(root), _) => (sample(root), own),
+            // A replica does not know the member's disk.
+            (None, Some(reader)) => (own, sample(reader.root)),
+            (None, None) => return own,
+        };
         let known: HashSet<_> = all.iter().map(|it| it.name).collect();
-        all.extend(
-            gateway
-                .health
-                .sample()
-                .into_iter()
-                .filter(|it| !known.contains(it.name)),
-        );
+        all.extend(rest.into_iter().filter(|it| !known.contains(it.name)));
         all
     }
 }

@@ -98,6 +98,13 @@ fn a_cluster_moves_to_a_bucket_one_member_at_a_time() {
         let answer = ask(&cluster.http(node), "GET", &file("/large"), b"").ok();
         assert!(answer.body == large);
         if answer.header("x-nexus-cluster") == "follower" {
+            let metrics = cluster.http(node).get("/metrics").ok().text();
+            for name in ["\nnexus_disk_cache_bytes ", "\nnexus_disk_size_bytes "] {
+                assert!(
+                    !metrics.split_once(name).unwrap().1.starts_with('0'),
+                    "{metrics}"
+                );
+            }
             break;
         }
         assert!(polling.pause(), "no follower serves the read");

@@ -103,11 +103,7 @@ impl WithBucket {
         };
         let opening = Arc::clone(bucket).open(id, rows, open.stores.objects, is_read_only);
         let (objects, driver) = opening.await?;
-        open.stores.objects = match is_read_only {
-            // A follower does not see deletions.
-            true => objects,
-            false => cache.over(objects),
-        };
+        open.stores.objects = cache.over(objects);
         open.managed.extend([driver, cache.clone()]);
         Ok(open)
     }

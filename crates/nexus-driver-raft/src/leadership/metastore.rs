@@ -136,7 +136,7 @@ impl Metastore for Replicated {
         let mut remains = self.leader.lasting(self.rows().scrub().await)?;
         remains.push(
             "the data may remain in the cluster's Raft log, and in the freed space, SQL \
-             tables and search caches of the other members"
+             tables and caches of the other members"
                 .into(),
         );
         Ok(remains)

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::damaged_row;
 
-/// The location of the bucket, as text. It exists from the first epoch on. `nexus-node` also reads
+/// The location of the bucket, as text. It exists from the first epoch on. `nexus-backends` also reads
 /// this row, in order to refuse the zone when it has no bucket.
 pub(super) const LOCATION: &[u8] = b"\xffbucket/location";
 /// A [`Binding`]. Its revision guards every commit of an epoch.
