@@ -45,11 +45,10 @@ impl Layer {
         let copy = self.cache.copies.get(&self.name(&meta.key));
         let copy = copy.filter(|copy| copy.meta == *meta)?;
         let read = spawn_blocking(move || copy.read()).await.ok()?;
-        match &read {
-            Ok(_) => _ = self.cache.hits.fetch_add(1, Ordering::Relaxed),
-            Err(error) => {
-                tracing::warn!(%error, "a copy in the disk cache is unreadable; reading from the bucket")
-            }
+        if let Err(error) = &read {
+            tracing::warn!(%error, "a copy in the disk cache is unreadable; reading from the bucket");
+        } else {
+            self.cache.hits.fetch_add(1, Ordering::Relaxed);
         }
         read.ok()
     }

@@ -103,8 +103,7 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     // Guard against any directory moving, and any file crossing from one part to another, before
     // the commit.
     tx.moves_directory();
-    tx.read_guarded(Bytes::from_static(keys::FILES_CROSSED))
-        .await?;
+    tx.read_guarded(keys::FILES_CROSSED.into()).await?;
     // Guard against the origin being removed.
     tx.inode(origin).await?;
     let base = tx.tree().revision_to_read().await?;
