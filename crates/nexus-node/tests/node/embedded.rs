@@ -26,7 +26,7 @@ async fn ask(node: &RunningNode, method: &str, path: &str, key: &str, body: &str
     let length = body.len();
     let request = format!(
         "{method} {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\nauthorization: Bearer {key}\r\n\
-         content-length: {length}\r\n\r\n{body}"
+         content-type: application/json\r\ncontent-length: {length}\r\n\r\n{body}"
     );
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
@@ -198,7 +198,7 @@ async fn each_node_of_a_process_has_its_own_memory_budget() {
         assert!(metrics.contains(&format!("\nnexus_memory_budget_bytes {budget}")));
         // An edit reserves memory for each line.
         let lines = "\n".repeat(4 << 20) + "old";
-        assert_eq!(ask(node, "PUT", path, &key, &lines).await.0, 201);
+        assert_eq!(ask(node, "PUT", path, &key, &lines).await.0, 200);
         let edit = r#"{"path": "/lines", "edits": [{"old": "old", "new": "new"}]}"#;
         let (status, text) = ask(node, "POST", "/api/v2/edit", &key, edit).await;
         match *budget > 1 << 30 {

@@ -10,7 +10,7 @@ const USES: &str = "use nexus_fs::{At, Session};\n\nlet files = zone\n    .sessi
 
 #[test]
 fn a_session_in_protocol_code_is_found() {
-    for protocol in ["jsonrpc", "mcp", "server"] {
+    for protocol in ["jsonrpc", "mcp-engine", "server"] {
         let path = format!("crates/nexus-{protocol}/src/files.rs");
         assert_eq!(lines(&path, USES), [1, 4]);
     }
