@@ -16,11 +16,14 @@ use nexus_store_api::{Managed, Metric, metrics};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use tokio::sync::Semaphore;
 
 mod layer;
 #[cfg(test)]
 mod tests;
 
+/// How many copies may be written in the background. A disk that falls behind gets no more.
+const WRITERS_MAX: usize = 32;
 /// The least that a copy counts for, which bounds the memory for the list of copies.
 const WEIGHT_MIN: u64 = 64 << 10;
 /// The initial capacity of that list. It is small so that the list has one shard, which any object fits into.
@@ -47,6 +50,7 @@ pub struct DiskCache {
     entropy: Arc<dyn Entropy>,
     copies: Cache<Name, Arc<CachedFile>, Sizes>,
     hits: AtomicU64,
+    writers: Arc<Semaphore>,
 }
 
 struct CachedFile {
@@ -72,6 +76,7 @@ impl DiskCache {
             copies: Cache::with_weighter(COPIES_EXPECTED, config.bytes_max, Sizes),
             config,
             entropy,
+            writers: Arc::new(Semaphore::new(WRITERS_MAX)),
             hits: AtomicU64::new(0),
         })
     }

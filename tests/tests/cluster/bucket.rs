@@ -97,14 +97,10 @@ fn a_cluster_moves_to_a_bucket_one_member_at_a_time() {
     for node in others.into_iter().cycle() {
         let answer = ask(&cluster.http(node), "GET", &file("/large"), b"").ok();
         assert!(answer.body == large);
-        if answer.header("x-nexus-cluster") == "follower" {
-            let metrics = cluster.http(node).get("/metrics").ok().text();
-            for name in ["\nnexus_disk_cache_bytes ", "\nnexus_disk_size_bytes "] {
-                assert!(
-                    !metrics.split_once(name).unwrap().1.starts_with('0'),
-                    "{metrics}"
-                );
-            }
+        let metrics = cluster.http(node).get("/metrics").ok().text();
+        let is_zero = |name| metrics.contains(&format!("\nnexus_disk_{name}_bytes 0"));
+        if answer.header("x-nexus-cluster") == "follower" && !is_zero("cache") {
+            assert!(!is_zero("size"), "{metrics}");
             break;
         }
         assert!(polling.pause(), "no follower serves the read");

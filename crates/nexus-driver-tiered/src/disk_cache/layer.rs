@@ -2,24 +2,28 @@
 
 use std::fs::File;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore,
     PutOptions, PutOutcome, Result,
 };
 use nexus_service_api::helpers::read_body;
+use nexus_store_api::KeyLocks;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
-use super::{DiskCache, Name};
+use super::{CachedFile, DiskCache, Name};
 use crate::config::KEPT_BLOB_BYTES_MAX;
 
 struct Layer {
+    this: Weak<Self>,
+    /// A key is locked while its copy is written.
+    writing: KeyLocks,
     cache: Arc<DiskCache>,
     id: u128,
     below: Arc<dyn ObjectStore>,
@@ -30,8 +34,13 @@ impl DiskCache {
     /// be cheap. Copies are deleted with their blobs, and when the result is dropped.
     #[must_use]
     pub fn over(self: &Arc<Self>, below: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
-        let (cache, id) = (Arc::clone(self), self.entropy.id());
-        Arc::new(Layer { cache, id, below })
+        Arc::<Layer>::new_cyclic(|this| Layer {
+            this: this.clone(),
+            writing: KeyLocks::default(),
+            cache: Arc::clone(self),
+            id: self.entropy.id(),
+            below,
+        })
     }
 }
 
@@ -40,9 +49,14 @@ impl Layer {
         (self.id, key.clone())
     }
 
+    async fn copy_of(&self, key: &ObjectKey) -> Option<Arc<CachedFile>> {
+        let _written = self.writing.take(key.as_str()).await;
+        self.cache.copies.get(&self.name(key))
+    }
+
     /// Returns `None` if there is no intact copy of this version of a blob.
     async fn read(&self, meta: &ObjectMeta) -> Option<Bytes> {
-        let copy = self.cache.copies.get(&self.name(&meta.key));
+        let copy = self.copy_of(&meta.key).await;
         let copy = copy.filter(|copy| copy.meta == *meta)?;
         let read = spawn_blocking(move || copy.read()).await.ok()?;
         if let Err(error) = &read {
@@ -53,7 +67,7 @@ impl Layer {
         read.ok()
     }
 
-    async fn keep(&self, meta: &ObjectMeta, bytes: Bytes) {
+    async fn keep(self: Arc<Self>, meta: ObjectMeta, bytes: Bytes) {
         let (cache, owned, name) = (Arc::clone(&self.cache), meta.clone(), self.name(&meta.key));
         match spawn_blocking(move || cache.write(owned, &bytes)).await {
             Ok(Ok(Some(copy))) => self.cache.copies.insert(name.clone(), Arc::new(copy)),
@@ -106,12 +120,16 @@ impl ObjectStore for Layer {
             let message = "an object in the bucket has the wrong size; restore it from a backup";
             return Err(Error::corrupt(message).with("key", key));
         };
-        self.keep(&meta, bytes.clone()).await;
+        let turn = Arc::clone(&self.cache.writers).try_acquire_owned();
+        if let (Some(this), Ok(turn)) = (self.this.upgrade(), turn) {
+            let held = (turn, self.writing.take(key.as_str()).await);
+            tokio::spawn(this.keep(meta.clone(), bytes.clone()).map(|()| drop(held)));
+        }
         part(meta, &bytes, range)
     }
 
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        let has_copy = self.cache.copies.contains_key(&self.name(key));
+        let has_copy = self.copy_of(key).await.is_some();
         match self.below.get_uncached(key).await? {
             None if has_copy => self.below.get(key, None).await.map(Some),
             blob => Ok(blob),

@@ -40,6 +40,12 @@ fn files(disk: &TempDir) -> Vec<PathBuf> {
 async fn write_and_read(store: &Store, name: &str) {
     put(store, name, "secret").await;
     assert_eq!(read(store, name).await.unwrap(), "secret");
+    is_kept(store, name).await;
+}
+
+/// Waits for the write in the background.
+async fn is_kept(store: &Store, name: &str) -> bool {
+    store.get_uncached(&key(name)).await.unwrap().is_some()
 }
 
 #[tokio::test]
@@ -55,7 +61,7 @@ async fn a_damaged_or_outdated_copy_is_not_served() {
 
     assert_eq!(read(&store, "a").await.unwrap(), "secret");
     assert_eq!(cache.hits.load(Ordering::Relaxed), 1);
-    assert!(store.get_uncached(&key("a")).await.unwrap().is_some());
+    assert!(is_kept(&store, "a").await);
 
     put(&bucket, "a", "public").await;
     assert_eq!(read(&store, "a").await.unwrap(), "public");
@@ -87,7 +93,7 @@ async fn a_read_that_overlaps_a_deletion_leaves_no_copy() {
     let (read, deleted) = tokio::join!(biased; read(&store, "a"), store.delete(&name));
     assert!(read.is_ok() && deleted.unwrap());
     assert_missing(&store, "a").await;
-    assert!(files(&disk).is_empty());
+    assert!(!is_kept(&store, "a").await && files(&disk).is_empty());
 }
 
 #[tokio::test]
@@ -96,7 +102,7 @@ async fn a_damaged_object_is_not_kept() {
     let store = cache.over(bucket());
     put(&store, "a", "damaged").await;
     assert_eq!(read(&store, "a").await.unwrap(), "damaged");
-    assert!(files(&disk).is_empty());
+    assert!(!is_kept(&store, "a").await && files(&disk).is_empty());
 }
 
 #[tokio::test]
