@@ -108,7 +108,7 @@ fn part(meta: ObjectMeta, bytes: &Bytes, range: Option<Range<u64>>) -> Result<Bl
 impl ObjectStore for Layer {
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
         let meta = match self.below.head(key).await {
-            Ok(meta) if meta.size <= KEPT_BLOB_BYTES_MAX => meta,
+            Ok(meta) if meta.size <= KEPT_BLOB_BYTES_MAX.min(self.cache.config.bytes_max) => meta,
             _ => return self.below.get(key, range).await,
         };
         if let Some(bytes) = self.read(&meta).await {
