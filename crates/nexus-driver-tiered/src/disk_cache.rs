@@ -6,13 +6,14 @@
 use std::fs;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use nexus_kernel::{ObjectKey, ObjectMeta};
 use nexus_service_api::Entropy;
 use nexus_store_api::{Managed, Metric, metrics};
+use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -37,7 +38,7 @@ pub struct DiskCacheConfig {
     pub bytes_max: u64,
     /// Returns false while the disk's space is needed for other data.
     pub has_room: Box<dyn Fn() -> bool + Send + Sync>,
-    /// Returns false if a blob is damaged. Such a blob is not kept, so that its repair takes effect.
+    /// Returns false if a blob is damaged. Its copy is not served, so that its repair takes effect.
     pub is_intact: fn(&ObjectKey, &[u8]) -> bool,
 }
 
@@ -57,6 +58,10 @@ struct CachedFile {
     path: PathBuf,
     key: [u8; 32],
     meta: ObjectMeta,
+    /// The content, until the file is complete.
+    unwritten: Mutex<Option<Bytes>>,
+    /// Decided at the first hit, since many copies get none.
+    is_intact: OnceLock<bool>,
 }
 
 #[derive(Clone)]
@@ -90,21 +95,39 @@ impl DiskCache {
         }
     }
 
-    /// Returns `None` if the blob should not be kept. It blocks.
-    fn write(&self, meta: ObjectMeta, bytes: &[u8]) -> io::Result<Option<CachedFile>> {
-        let folder = &self.config.folder;
-        fs::create_dir_all(folder)?;
+    /// Adds a copy, and writes its file in the background.
+    fn keep(self: &Arc<Self>, name: Name, meta: ObjectMeta, bytes: Bytes) {
+        let Ok(turn) = Arc::clone(&self.writers).try_acquire_owned() else {
+            return;
+        };
+        let (file, mut key) = (format!("{:032x}", self.entropy.id()), [0; 32]);
+        self.entropy.fill(&mut key);
+        let copy = Arc::new(CachedFile {
+            path: self.config.folder.join(file),
+            key,
+            meta,
+            unwritten: Mutex::new(Some(bytes.clone())),
+            is_intact: OnceLock::new(),
+        });
+        self.copies.insert(name.clone(), Arc::clone(&copy));
+        let cache = Arc::clone(self);
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = cache.write(&copy, &bytes) {
+                let folder = cache.config.folder.display();
+                tracing::warn!(%error, %folder, "cannot write to the disk cache; check `object_cache`");
+                cache.copies.remove(&name);
+            }
+            drop((copy, turn));
+        });
+    }
+
+    fn write(&self, copy: &CachedFile, bytes: &[u8]) -> io::Result<()> {
+        fs::create_dir_all(&self.config.folder)?;
         if !(self.config.has_room)() {
             self.forget_all(|_| true);
-            return Ok(None);
+            return Ok(());
         }
-        if !(self.config.is_intact)(&meta.key, bytes) {
-            return Ok(None);
-        }
-        let (path, mut key) = (folder.join(format!("{:032x}", self.entropy.id())), [0; 32]);
-        self.entropy.fill(&mut key);
-        let copy = CachedFile { path, key, meta };
-        copy.write(bytes).map(|()| Some(copy))
+        copy.write(bytes).map(|()| *copy.unwritten.lock() = None)
     }
 }
 
@@ -139,7 +162,15 @@ impl CachedFile {
         fs::write(&self.path, sealed)
     }
 
-    fn read(&self) -> io::Result<Bytes> {
+    fn read(&self, check: fn(&ObjectKey, &[u8]) -> bool) -> io::Result<Bytes> {
+        let unwritten = self.unwritten.lock().clone();
+        let bytes = unwritten.map_or_else(|| self.decrypt(), Ok)?;
+        let is_intact = self.is_intact.get_or_init(|| check(&self.meta.key, &bytes));
+        let damaged = io::ErrorKind::InvalidData;
+        is_intact.then_some(bytes).ok_or(damaged.into())
+    }
+
+    fn decrypt(&self) -> io::Result<Bytes> {
         let ((cipher, nonce), mut bytes) = (self.cipher(), fs::read(&self.path)?);
         let opened = cipher.open_in_place(nonce, Aad::empty(), &mut bytes);
         let size = opened.or(Err(io::ErrorKind::InvalidData))?.len();

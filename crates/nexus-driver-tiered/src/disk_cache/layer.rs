@@ -2,28 +2,26 @@
 
 use std::fs::File;
 use std::ops::Range;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, stream};
+use futures::{StreamExt, stream};
 use nexus_kernel::{
     Blob, ByteStream, Capabilities, Error, ObjectKey, ObjectMeta, ObjectPage, ObjectStore,
     PutOptions, PutOutcome, Result,
 };
 use nexus_service_api::helpers::read_body;
-use nexus_store_api::KeyLocks;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
-use super::{CachedFile, DiskCache, Name};
+use super::{DiskCache, Name};
 use crate::config::KEPT_BLOB_BYTES_MAX;
 
 struct Layer {
-    this: Weak<Self>,
-    /// A key is locked while its copy is written.
-    writing: KeyLocks,
+    /// Counts deletions, so that a download can tell whether its blob may be gone.
+    deletions: AtomicU64,
     cache: Arc<DiskCache>,
     id: u128,
     below: Arc<dyn ObjectStore>,
@@ -34,9 +32,8 @@ impl DiskCache {
     /// be cheap. Copies are deleted with their blobs, and when the result is dropped.
     #[must_use]
     pub fn over(self: &Arc<Self>, below: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
-        Arc::<Layer>::new_cyclic(|this| Layer {
-            this: this.clone(),
-            writing: KeyLocks::default(),
+        Arc::new(Layer {
+            deletions: AtomicU64::new(0),
             cache: Arc::clone(self),
             id: self.entropy.id(),
             below,
@@ -49,38 +46,23 @@ impl Layer {
         (self.id, key.clone())
     }
 
-    async fn copy_of(&self, key: &ObjectKey) -> Option<Arc<CachedFile>> {
-        let _written = self.writing.take(key.as_str()).await;
-        self.cache.copies.get(&self.name(key))
+    fn fits(&self, meta: &ObjectMeta) -> bool {
+        meta.size <= KEPT_BLOB_BYTES_MAX.min(self.cache.config.bytes_max)
     }
 
-    /// Returns `None` if there is no intact copy of this version of a blob.
-    async fn read(&self, meta: &ObjectMeta) -> Option<Bytes> {
-        let copy = self.copy_of(&meta.key).await;
-        let copy = copy.filter(|copy| copy.meta == *meta)?;
-        let read = spawn_blocking(move || copy.read()).await.ok()?;
+    /// Returns `None` if there is no intact copy of the blob's current version.
+    async fn read(&self, key: &ObjectKey) -> Option<(ObjectMeta, Bytes)> {
+        let copy = self.cache.copies.get(&self.name(key))?;
+        let meta = self.below.head(key).await.ok();
+        let meta = meta.filter(|meta| *meta == copy.meta)?;
+        let is_intact = self.cache.config.is_intact;
+        let read = spawn_blocking(move || copy.read(is_intact)).await.ok()?;
         if let Err(error) = &read {
             tracing::warn!(%error, "a copy in the disk cache is unreadable; reading from the bucket");
         } else {
             self.cache.hits.fetch_add(1, Ordering::Relaxed);
         }
-        read.ok()
-    }
-
-    async fn keep(self: Arc<Self>, meta: ObjectMeta, bytes: Bytes) {
-        let (cache, owned, name) = (Arc::clone(&self.cache), meta.clone(), self.name(&meta.key));
-        match spawn_blocking(move || cache.write(owned, &bytes)).await {
-            Ok(Ok(Some(copy))) => self.cache.copies.insert(name.clone(), Arc::new(copy)),
-            Ok(Err(error)) => {
-                let folder = self.cache.config.folder.display();
-                tracing::warn!(%error, %folder, "cannot write to the disk cache; check `object_cache`");
-            }
-            _ => {}
-        }
-        // The blob may have been erased during the download.
-        if self.below.head(&meta.key).await.is_err() {
-            self.cache.copies.remove(&name);
-        }
+        Some((meta, read.ok()?))
     }
 
     fn emptying(&self) -> impl FnOnce() + use<> {
@@ -107,29 +89,32 @@ fn part(meta: ObjectMeta, bytes: &Bytes, range: Option<Range<u64>>) -> Result<Bl
 #[async_trait]
 impl ObjectStore for Layer {
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
-        let meta = match self.below.head(key).await {
-            Ok(meta) if meta.size <= KEPT_BLOB_BYTES_MAX.min(self.cache.config.bytes_max) => meta,
-            _ => return self.below.get(key, range).await,
-        };
-        if let Some(bytes) = self.read(&meta).await {
+        if let Some((meta, bytes)) = self.read(key).await {
             return part(meta, &bytes, range);
         }
-        let Blob { meta, body, .. } = self.below.get(key, None).await?;
+        if range.is_some() && !self.below.head(key).await.is_ok_and(|it| self.fits(&it)) {
+            return self.below.get(key, range).await;
+        }
+        let deletions = self.deletions.load(Ordering::SeqCst);
+        let Blob { meta, body, .. } = match self.below.get(key, None).await? {
+            blob if self.fits(&blob.meta) => blob,
+            blob if range.is_none() => return Ok(blob),
+            _ => return self.below.get(key, range).await,
+        };
         let bytes = read_body(body, meta.size as usize).await?;
         let Some(bytes) = bytes.filter(|bytes| bytes.len() as u64 == meta.size) else {
             let message = "an object in the bucket has the wrong size; restore it from a backup";
             return Err(Error::corrupt(message).with("key", key));
         };
-        let turn = Arc::clone(&self.cache.writers).try_acquire_owned();
-        if let (Some(this), Ok(turn)) = (self.this.upgrade(), turn) {
-            let held = (turn, self.writing.take(key.as_str()).await);
-            tokio::spawn(this.keep(meta.clone(), bytes.clone()).map(|()| drop(held)));
+        self.cache.keep(self.name(key), meta.clone(), bytes.clone());
+        if deletions != self.deletions.load(Ordering::SeqCst) {
+            self.cache.copies.remove(&self.name(key));
         }
         part(meta, &bytes, range)
     }
 
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        let has_copy = self.copy_of(key).await.is_some();
+        let has_copy = self.cache.copies.contains_key(&self.name(key));
         match self.below.get_uncached(key).await? {
             None if has_copy => self.below.get(key, None).await.map(Some),
             blob => Ok(blob),
@@ -138,11 +123,13 @@ impl ObjectStore for Layer {
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         let deleted = self.below.delete(key).await;
+        self.deletions.fetch_add(1, Ordering::SeqCst);
         self.cache.copies.remove(&self.name(key));
         deleted
     }
 
     async fn scrub(&self) -> Result<Vec<String>> {
+        self.deletions.fetch_add(1, Ordering::SeqCst);
         // An overwrite or a cancelled deletion leaves a copy that is never served.
         _ = spawn_blocking(self.emptying()).await;
         self.below.scrub().await
