@@ -74,6 +74,8 @@ impl Node {
                 taken = stand_by(&config) => taken?,
                 () = stop => return Ok(None),
             };
+        } else {
+            bucket::prepare(&config).await?;
         }
         start_on(config, access).await.map(Some)
     }
@@ -100,6 +102,7 @@ impl Node {
     pub async fn start(config: Config) -> Result<RunningNode> {
         let config = drivers::checked(&config)?;
         let access = access::access(&config).await?;
+        bucket::prepare(&config).await?;
         start_on(config, access).await
     }
 
@@ -356,7 +359,6 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
         deadline: config.shutdown_deadline,
     };
     let data = needs_data_folder(&config).then_some(config.data.as_path());
-    bucket::prepare(&config).await?;
     if joined.is_some() || data.is_some_and(DataFolder::is_of_member) {
         // A member needs extra time after its last request to hand over leadership and close its
         // stores.
