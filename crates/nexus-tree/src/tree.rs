@@ -123,7 +123,9 @@ const FORMAT_VERSION_HOLDS: u32 = 12;
 /// The storage format of a root zone that has listed a zone with replicas at other sites, which
 /// older versions would change outside its Raft log.
 const FORMAT_VERSION_REPLICAS: u32 = 13;
-const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_REPLICAS;
+/// The storage format of a subzone and its parent, between which older versions would pass on no rules.
+const FORMAT_VERSION_SUBZONES: u32 = 14;
+const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_SUBZONES;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -350,6 +352,11 @@ pub async fn format_with_shared_bucket(metastore: &dyn Metastore) -> Result<Opti
 /// Returns the operation that upgrades a root zone to the format that replicas at other sites require.
 pub fn format_with_replicas(hash: HashAlgorithm) -> Op {
     at_least_format(FORMAT_VERSION_REPLICAS, hash)
+}
+
+/// Returns the operation that upgrades a zone to the format that a subzone and its parent require.
+pub fn format_with_subzones(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_SUBZONES, hash)
 }
 
 /// The encoded records of one zone differ only in the version's byte, so `Max` never downgrades.

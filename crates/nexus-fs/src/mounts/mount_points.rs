@@ -14,7 +14,7 @@ use crate::records::{InodeRecord, MOUNT};
 use crate::resolve::End;
 use crate::session::Session;
 use crate::steps::{CustomStep, Slot, Step, exists};
-use crate::tree::format_with_mounts;
+use crate::tree::{format_with_mounts, format_with_subzones};
 use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino};
 use crate::zone::Zone;
@@ -48,6 +48,18 @@ impl Zone {
             .next(&*self.shared.metastore)
             .await
             .map(Ino)
+    }
+
+    /// Raises the zone's format, before it gets a subzone or becomes one.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the metastore.
+    #[doc(hidden)]
+    pub async fn raise_format_for_subzones(&self) -> Result<()> {
+        let (tree, mut txn) = (&self.shared.tree, nexus_kernel::Txn::default());
+        txn.ops.push(format_with_subzones(tree.content.algorithm()));
+        tree.metastore.commit(txn).await.map(drop)
     }
 
     /// Removes a mount point if it is in the tree, and logs the change under the name of `who`. It
