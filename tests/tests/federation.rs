@@ -10,11 +10,21 @@ mod bad_peers;
 mod border;
 mod commands;
 mod crossing;
+mod differential;
+mod events;
+mod forks;
+mod hooks_and_watches;
+mod knowledge;
 mod lifetime;
+mod limits;
 mod memories;
+mod moves;
 mod peers;
 mod roots;
+mod snapshots;
+mod split_in_use;
 mod splitting;
+mod subzones;
 
 /// Shares a directory of `owner` for editing, and mounts it at `at` on `joiner` as the peer `bob`.
 #[track_caller]

@@ -299,4 +299,11 @@ fn all_zones_share_one_database_that_no_other_cluster_may_use() {
     node.cli().ok("zone destroy acme --confirm acme".split(' '));
     let zones = "SELECT count(*) FROM pg_tables WHERE tablename = 'nexus_files'";
     assert_eq!(server.psql("boss", zones), "2");
+
+    node.cli().ok(["write", "-p", "/sub/f", "1"]);
+    node.cli().ok(["zones", "split", "/sub"]);
+    node.cli().ok(["write", "/sub/f", "22"]);
+    let both_zones =
+        "select path, files.size, count(*) from versions join files using (path) group by 1, 2";
+    assert_eq!(rows(&node, both_zones), json!([["/sub/f", 2, 2]]));
 }

@@ -4,6 +4,7 @@
 //! tests with the variable [`WRITE`] set, which makes them write the files instead.
 
 mod commands;
+mod deployments;
 mod errors;
 mod markdown;
 mod metrics;
@@ -49,6 +50,15 @@ fn the_page_of_errors_is_current() {
 #[test]
 fn the_page_of_metrics_is_current() {
     check("metrics.md", "Metrics", &metrics::blocks());
+}
+
+#[test]
+fn the_page_of_deployments_is_current() {
+    check(
+        "deployments.md",
+        "Features by deployment",
+        &deployments::blocks(),
+    );
 }
 
 /// The generated modules of the Python package have every operation of the node.

@@ -10,17 +10,17 @@ use crate::operation::operations;
 
 operations! { "accounts":
     ListAccountProviders => Vec<AccountProvider>:
-        "list_account_providers", Get "/api/v2/store-accounts/providers", "Accounts/ListProviders" [Zone];
+        "list_account_providers", Get "/api/v2/store-accounts/providers", "Accounts/ListProviders" [Zone; Stays];
     AuthorizeAccount => AccountAuthorization:
-        "authorize_account", Post "/api/v2/store-accounts/authorize", "Accounts/Authorize" [Zone];
+        "authorize_account", Post "/api/v2/store-accounts/authorize", "Accounts/Authorize" [Zone; Stays];
     ConnectAccount => StoreAccount:
-        "connect_account", Post "/api/v2/store-accounts", "Accounts/Add" [Zone];
+        "connect_account", Post "/api/v2/store-accounts", "Accounts/Add" [Zone; Stays];
     ListAccounts => Vec<StoreAccount>:
-        "list_accounts", Get "/api/v2/store-accounts", "Accounts/List" [Zone];
+        "list_accounts", Get "/api/v2/store-accounts", "Accounts/List" [Zone; Stays];
     CheckAccount => StoreAccount:
-        "check_account", Post "/api/v2/store-accounts/check", "Accounts/Check" [Zone];
+        "check_account", Post "/api/v2/store-accounts/check", "Accounts/Check" [Zone; Stays];
     RevokeAccount => RevokedAccount:
-        "revoke_account", Delete "/api/v2/store-accounts", "Accounts/Revoke" [Zone];
+        "revoke_account", Delete "/api/v2/store-accounts", "Accounts/Revoke" [Zone; Stays];
 }
 
 /// A provider at which people have accounts.

@@ -11,11 +11,14 @@ use crate::operation::operations;
 
 operations! { "history":
     ListActivity => ActivityPage:
-        "list_activity", Get "/api/v2/activity", "Compare/ListActivity" [Below(path_prefix), replica];
+        "list_activity", Get "/api/v2/activity", "Compare/ListActivity"
+        [Below(path_prefix), replica; FansOut as searches, names(actor)];
     ReviewSession => SessionReview:
-        "review_session", Get "/api/v2/activity/changes", "Compare/ReviewSession" [Below(path_prefix), replica];
+        "review_session", Get "/api/v2/activity/changes", "Compare/ReviewSession"
+        [Below(path_prefix), replica; FansOut as searches, names(actor)];
     ListLastChanges => Vec<LastChange>:
-        "last_changes", Post "/api/v2/last-changes", "Compare/ListLastChanges", reading [Paths(paths) at(at)];
+        "last_changes", Post "/api/v2/last-changes", "Compare/ListLastChanges", reading
+        [Paths(paths) at(at); Crosses as entries];
 }
 
 /// List the sessions that changed files, most recently active first.
@@ -31,11 +34,12 @@ pub struct ListActivity {
     pub limit: Option<usize>,
     /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
-    /// Only list sessions with a change after this revision.
+    /// Only list sessions with a change after this revision. A revision belongs to one zone, so
+    /// subzones are then left out.
     pub since: Option<u64>,
     /// Only list sessions with a change by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// Only consider the changes at or below this path, without the zones mounted below it.
+    /// Only consider the changes at or below this path.
     pub path_prefix: Option<String>,
 }
 
@@ -107,7 +111,8 @@ pub struct SessionSummary {
 /// List the files that a session changed, with the net effect on each.
 ///
 /// Give either `session`, or `actor` with `from` and `to`. The request fails with `not_found` if
-/// you may see no such change.
+/// you may see no such change. A session's work in subzones is included. Revisions select work in the
+/// zone that `path_prefix` leads to.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -120,7 +125,7 @@ pub struct ReviewSession {
     pub from: Option<u64>,
     /// With `actor`, the last revision to include.
     pub to: Option<u64>,
-    /// Only consider the changes at or below this path, without the zones mounted below it.
+    /// Only consider the changes at or below this path.
     pub path_prefix: Option<String>,
 }
 

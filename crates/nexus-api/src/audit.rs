@@ -10,7 +10,7 @@ use crate::operation::operations;
 
 operations! { "audit":
     ListRefusals => Vec<Refusal>:
-        "list_refusals", Get "/api/v2/refusals", "Audit/ListRefusals", for_admins [Zone];
+        "list_refusals", Get "/api/v2/refusals", "Audit/ListRefusals", for_admins [Zone; Stays];
 }
 
 /// A request that was denied because authentication or a permission check failed.

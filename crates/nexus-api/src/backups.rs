@@ -12,19 +12,19 @@ use crate::zones::Quota;
 
 operations! { "backups":
     CreateBackup => BackupInfo:
-        "create_backup", Post "/api/v2/backups", "Backups/Create", for_admins [Zone];
+        "create_backup", Post "/api/v2/backups", "Backups/Create", for_admins [Zone; Stays];
     ListBackups => Vec<BackupInfo>:
-        "list_backups", Get "/api/v2/backups", "Backups/List", for_admins [Zone];
+        "list_backups", Get "/api/v2/backups", "Backups/List", for_admins [Zone; Stays];
     PruneBackups => PrunedBackups:
-        "prune_backups", Post "/api/v2/backups/prune", "Backups/Prune", for_admins [Zone];
+        "prune_backups", Post "/api/v2/backups/prune", "Backups/Prune", for_admins [Zone; Stays];
     CheckBackup => Vec<RestoreReport>:
-        "check_backup", Post "/api/v2/backups/check", "Backups/Check", for_admins [Zone];
+        "check_backup", Post "/api/v2/backups/check", "Backups/Check", for_admins [Zone; Stays];
     RestoreZone => RestoreReport:
-        "restore_zone", Post "/api/v2/backups/restore", "Backups/RestoreZone", for_admins [Zone];
+        "restore_zone", Post "/api/v2/backups/restore", "Backups/RestoreZone", for_admins [Zone; Stays];
     GetBackupStatus => BackupStatus:
-        "backup_status", Get "/api/v2/backups/status", "Backups/Status", for_admins [Zone];
+        "backup_status", Get "/api/v2/backups/status", "Backups/Status", for_admins [Zone; Stays];
     RecordBackup => BackupStatus:
-        "record_backup", Post "/api/v2/backups/status", "Backups/Record", for_admins [Zone];
+        "record_backup", Post "/api/v2/backups/status", "Backups/Record", for_admins [Zone; Stays];
 }
 
 /// A finished backup.

@@ -12,18 +12,29 @@ use crate::operation::operations;
 use crate::steps::Step;
 
 operations! { "change":
-    MakeDirectory => Changed: "mkdir", Post "/api/v2/mkdir", "Files/Mkdir" [Path(path), retry_with_key];
-    Rename => Changed: "rename", Post "/api/v2/rename", "Files/Rename" [Paths(from, to), retry_with_key];
-    Copy => Changed: "copy", Post "/api/v2/copy", "Files/Copy" [Paths(from, to), retry_with_key];
-    MakeSymlink => Changed: "symlink", Post "/api/v2/symlink", "Files/Symlink" [Path(path), retry_with_key];
+    MakeDirectory => Changed: "mkdir", Post "/api/v2/mkdir", "Files/Mkdir"
+        [Path(path), retry_with_key; Crosses, durability(durability)];
+    Rename => Changed: "rename", Post "/api/v2/rename", "Files/Rename"
+        [Paths(from, to), retry_with_key; Crosses as entries, durability(durability)];
+    Copy => Changed: "copy", Post "/api/v2/copy", "Files/Copy"
+        [Paths(from, to), retry_with_key; FansOut, durability(durability)];
+    MakeSymlink => Changed: "symlink", Post "/api/v2/symlink", "Files/Symlink"
+        [Path(path), retry_with_key; Crosses as entries, durability(durability)];
     MakeHardLink => Changed:
-        "hard_link", Post "/api/v2/hard-link", "Files/HardLink" [Paths(existing, path), retry_with_key];
-    EditFile => Edited: "edit", Post "/api/v2/edit", "Files/Edit" [Path(path), retry_with_key];
-    Batch => BatchChanged: "batch", Post "/api/v2/batch", "Files/Batch" [Paths(steps), retry_with_key];
-    Append => Changed: "append", Post "", "Files/Append" [Path(path), retry_with_key];
-    WriteBasedOn => MergedWrite: "write_based_on", Post "", "Files/WriteBasedOn" [Path(path), retry_with_key];
-    Remove => Changed: "remove", Post "", "Files/Remove" [Path(path), retry_with_key];
-    ChangeAttributes => Changed: "set_attributes", Post "", "Files/SetAttributes" [Path(path), retry_with_key];
+        "hard_link", Post "/api/v2/hard-link", "Files/HardLink"
+        [Paths(existing, path), retry_with_key; Crosses as entries, durability(durability)];
+    EditFile => Edited: "edit", Post "/api/v2/edit", "Files/Edit"
+        [Path(path), retry_with_key; Crosses, durability(durability)];
+    Batch => BatchChanged: "batch", Post "/api/v2/batch", "Files/Batch"
+        [Paths(steps), retry_with_key; Crosses as steps, durability(durability)];
+    Append => Changed: "append", Post "", "Files/Append"
+        [Path(path), retry_with_key; Crosses, durability(options.durability)];
+    WriteBasedOn => MergedWrite: "write_based_on", Post "", "Files/WriteBasedOn"
+        [Path(path), retry_with_key; Crosses, durability(options.durability)];
+    Remove => Changed: "remove", Post "", "Files/Remove"
+        [Path(path), retry_with_key; Crosses as entries, durability(durability)];
+    ChangeAttributes => Changed: "set_attributes", Post "", "Files/SetAttributes"
+        [Path(path), retry_with_key; Crosses, durability(durability)];
 }
 
 /// The result of a change.

@@ -13,10 +13,13 @@ use crate::json::{Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "history":
-    DiffFiles => FileDiff: "diff", Get "/api/v2/diff", "Files/Diff" [Paths(path, to_path), replica];
+    DiffFiles => FileDiff: "diff", Get "/api/v2/diff", "Files/Diff"
+        [Paths(path, to_path), replica; Crosses by crate::crossing::Parts::of_diff];
     DiffTrees => TreeDiffPage:
-        "diff_tree", Get "/api/v2/diff/tree", "Compare/DiffTree" [Paths(path, to_path), replica];
-    TraceLineage => LineagePage: "lineage", Get "/api/v2/lineage", "Compare/Lineage" [Path(path), replica];
+        "diff_tree", Get "/api/v2/diff/tree", "Compare/DiffTree"
+        [Paths(path, to_path), replica; FansOut, at(from)];
+    TraceLineage => LineagePage: "lineage", Get "/api/v2/lineage", "Compare/Lineage"
+        [Path(path), replica; Crosses, at(at)];
 }
 
 /// One side of a diff: a version such as `v3`, or any value that the `at` parameter of a read
@@ -320,7 +323,7 @@ pub struct DiffFiles {
 ///
 /// The time taken is proportional to the number of changes. A moved directory counts as one change.
 /// So does an added or removed directory, unless `expand` is set. If the path is a file, only that
-/// file is compared.
+/// file is compared. A comparison of one directory at two times or snapshots includes its subzones.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

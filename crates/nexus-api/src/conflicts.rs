@@ -11,9 +11,10 @@ use crate::operation::operations;
 
 operations! { "conflicts":
     ListConflicts => ConflictPage:
-        "list_conflicts", Get "/api/v2/conflicts", "Conflicts/List" [Path(path)];
+        "list_conflicts", Get "/api/v2/conflicts", "Conflicts/List" [Path(path); CrossesAndNames];
     ResolveConflict => CurrentRevision:
-        "resolve_conflict", Post "/api/v2/conflicts/resolve", "Conflicts/Resolve" [Path(path)];
+        "resolve_conflict", Post "/api/v2/conflicts/resolve", "Conflicts/Resolve"
+        [Path(path); Crosses as entries, entries(restore_to)];
 }
 
 /// List the versions that lost against a concurrent change at another site.

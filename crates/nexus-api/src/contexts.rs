@@ -12,7 +12,7 @@ use crate::operation::operations;
 
 operations! { "contexts":
     BuildContext => BuiltContext:
-        "build_context", Post "/api/v2/context", "Contexts/Build", reading [Zone];
+        "build_context", Post "/api/v2/context", "Contexts/Build", reading [Zone; Stays];
 }
 
 /// One source of material for a context. Set exactly one of `glob`, `search`, `memories` and

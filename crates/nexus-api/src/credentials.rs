@@ -10,11 +10,11 @@ use crate::operation::operations;
 
 operations! { "credentials":
     SetCredential => Credential:
-        "set_credential", Put "/api/v2/credentials/{name}", "Credentials/Set", for_admins [Zone];
+        "set_credential", Put "/api/v2/credentials/{name}", "Credentials/Set", for_admins [Zone; Stays];
     ListCredentials => Vec<Credential>:
-        "list_credentials", Get "/api/v2/credentials", "Credentials/List", for_admins [Zone];
+        "list_credentials", Get "/api/v2/credentials", "Credentials/List", for_admins [Zone; Stays];
     RemoveCredential => Credential:
-        "remove_credential", Delete "/api/v2/credentials/{name}", "Credentials/Remove", for_admins [Zone];
+        "remove_credential", Delete "/api/v2/credentials/{name}", "Credentials/Remove", for_admins [Zone; Stays];
 }
 
 /// A stored credential for a bucket. The secret is never returned.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::operation::operations;
 
 operations! { "care":
-    ErasePath => EraseReport: "erase", Post "/api/v2/erase", "Admin/Erase", for_admins [Path(path)];
+    ErasePath => EraseReport: "erase", Post "/api/v2/erase", "Admin/Erase", for_admins [Path(path); Follows];
 }
 
 /// Erase a file or directory with every version. This cannot be undone.
@@ -25,6 +25,10 @@ pub struct ErasePath {
     /// The same path again, as confirmation. Required unless this is a dry run.
     #[serde(default)]
     pub confirm: String,
+    /// Also erase in the mounted zones of this node or cluster that are not subzones. This needs an
+    /// administrator of the root zone.
+    #[serde(default)]
+    pub cross_mounts: bool,
 }
 
 /// What an erasure removed or would remove, and what it leaves. Each list holds at most 1,000

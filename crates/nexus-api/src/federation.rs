@@ -3,25 +3,28 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_with::skip_serializing_none;
+use serde_with::formats::CommaSeparator;
+use serde_with::{StringWithSeparator, serde_as, skip_serializing_none};
 
 use crate::history::Record;
 use crate::keys::NewKey;
 use crate::operation::{operations, streams};
 
 operations! { "federation":
-    MountZone => ZoneMount: "mount_zone", Post "/api/v2/mounts", "Federation/Mount" [Zone];
-    UnmountZone => ZoneMount: "unmount_zone", Delete "/api/v2/mounts", "Federation/Unmount" [Zone];
-    ListMounts => Vec<ZoneMount>: "list_mounts", Get "/api/v2/mounts", "Federation/ListMounts" [Below(path)];
+    MountZone => ZoneMount: "mount_zone", Post "/api/v2/mounts", "Federation/Mount" [Zone; Stays];
+    UnmountZone => ZoneMount: "unmount_zone", Delete "/api/v2/mounts", "Federation/Unmount" [Zone; Stays];
+    ListMounts => Vec<ZoneMount>: "list_mounts", Get "/api/v2/mounts", "Federation/ListMounts" [Below(path); FansOut];
     ListRoots => Vec<ZoneMount>:
-        "list_roots", Get "/api/v2/mounts/roots", "Federation/ListRoots", for_admins [Zone];
-    SplitZone => ZoneSplit: "split_zone", Post "/api/v2/mounts/split", "Federation/Split", for_admins [Zone];
+        "list_roots", Get "/api/v2/mounts/roots", "Federation/ListRoots", for_admins [Zone; Stays];
+    SplitZone => ZoneSplit: "split_zone", Post "/api/v2/mounts/split", "Federation/Split", for_admins [Zone; Stays];
+    AdoptZone => ZoneMount: "adopt_zone", Post "/api/v2/mounts/adopt", "Federation/Adopt", for_admins [Zone; Stays];
     ReconcileMounts => Reconciled:
-        "reconcile_mounts", Post "/api/v2/mounts/reconcile", "Federation/Reconcile", for_admins, with_query [Zone];
+        "reconcile_mounts", Post "/api/v2/mounts/reconcile", "Federation/Reconcile", for_admins, with_query
+        [Zone; Stays];
 }
 
 streams! { "federation":
-    WatchTree => TreeEvent: "watch_tree", Get "/api/v2/mounts/watch", "Federation/WatchTree" [Zone];
+    WatchTree => TreeEvent: "watch_tree", Get "/api/v2/mounts/watch", "Federation/WatchTree" [Zone; Stays];
 }
 
 /// The name of the error context entry that gives the mount point at which an operation stopped.
@@ -35,6 +38,10 @@ pub const MOUNT_ENDED: &str = "mount_ended";
 /// The gRPC header that sends a call into a mounted zone. Its value is a [`ZoneMount::via`], joined
 /// with commas. The paths of the call are then relative to the mounted directory.
 pub const VIA_HEADER: &str = "x-nexus-via";
+
+/// The response header that lists the mount points whose zones an operation has left out. The paths are
+/// percent-encoded and joined with commas. A long list ends with the word `more`.
+pub const LEFT_OUT_HEADER: &str = "x-nexus-left-out";
 
 /// The maximum number of mounts that one request crosses.
 pub const MOUNT_DEPTH_MAX: usize = 40;
@@ -105,6 +112,25 @@ pub struct ListMounts {
     /// Do not contact the mounted zones. The list then lacks their problems and the mounts inside them.
     #[serde(default)]
     pub unchecked: bool,
+    /// Which mounts to list.
+    #[serde(default)]
+    pub only: MountFilter,
+}
+
+/// A selection of the mounts below a directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+pub enum MountFilter {
+    /// Every mount.
+    #[default]
+    All,
+    /// The subzones, which follow the rules above them, and their own subzones.
+    Subzones,
+    /// The mounts at which the directory's rules end: all others in its own zone and in those subzones.
+    Borders,
+    /// The borders that a split made in a release without subzones.
+    EarlierSplits,
 }
 
 /// List the mounts that make up the composed roots of users and agents.
@@ -115,7 +141,8 @@ pub struct ListRoots {}
 
 /// Turn a directory into a zone of its own, and mount that zone in its place.
 ///
-/// Paths and roles stay the same, and earlier states remain readable by revision or time.
+/// Paths stay the same, and earlier states remain readable by revision or time. The zone is a subzone,
+/// which keeps following the roles and other rules above it.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -124,6 +151,20 @@ pub struct SplitZone {
     pub path: String,
     /// The name of the new zone. Defaults to the name of the directory.
     pub name: Option<String>,
+    /// Make a zone for another owner. It starts with a copy of the roles, and follows no rule above it.
+    #[serde(default)]
+    pub independent: bool,
+}
+
+/// Turn a zone that was split off into a subzone, which follows the roles and other rules above it.
+///
+/// Whoever has a role above the directory then has it inside, unless the directory is restricted.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AdoptZone {
+    /// The path of the mount point.
+    pub path: String,
 }
 
 /// The result of a split.
@@ -160,6 +201,7 @@ pub struct Reconciled {
 ///
 /// The response is an endless stream. The events of one zone arrive in order; there is no order
 /// between zones.
+#[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -168,6 +210,30 @@ pub struct WatchTree {
     pub path: Option<String>,
     /// Resume after the event that had this cursor. By default, the watch starts now.
     pub cursor: Option<String>,
+    /// Instead of `path`, an absolute glob that the path or the old path must match.
+    #[serde(rename = "pattern", default, deserialize_with = "one_text")]
+    #[schemars(with = "String", skip_serializing_if = "Vec::is_empty")]
+    pub patterns: Vec<String>,
+    /// Only report these kinds of change, separated by commas, such as `file_write,file_delete`.
+    #[serde(rename = "kind", default)]
+    #[serde_as(as = "StringWithSeparator::<CommaSeparator, String>")]
+    pub kinds: Vec<String>,
+    /// Only report changes by this principal, given as `kind:id`.
+    pub actor: Option<String>,
+    /// Only report changes of this session.
+    pub session: Option<String>,
+    /// Only report changes that are durable.
+    #[serde(default)]
+    pub durable: bool,
+    /// Follow only subzones. Each other mount is named in an event with a `problem`.
+    #[serde(default)]
+    pub subzones_only: bool,
+    /// Start after this revision of the directory's own zone. A `cursor` takes precedence.
+    pub after: Option<u64>,
+}
+
+fn one_text<'de, D: serde::Deserializer<'de>>(text: D) -> Result<Vec<String>, D::Error> {
+    String::deserialize(text).map(|text| vec![text])
 }
 
 /// One event of a watch across mounts. The first event has only a cursor.
@@ -178,7 +244,8 @@ pub struct TreeEvent {
     pub mount: String,
     /// The commit. Its revision belongs to that zone.
     pub record: Option<Record>,
-    /// Why that zone cannot be watched at present. The watch keeps trying, and misses nothing.
+    /// What `subzones_only` or `after` leaves out of that zone, or why it cannot be watched at present.
+    /// In that case the watch keeps trying, and misses nothing.
     pub problem: Option<String>,
     /// The cursor from which to resume after this event.
     pub cursor: String,

@@ -14,13 +14,13 @@ use crate::json::{Acknowledged, Rfc3339};
 use crate::operation::operations;
 
 operations! { "feed":
-    CreateCursor => Cursor: "create_cursor", Post "/api/v2/cursors", "Feed/CreateCursor" [Zone];
-    ListCursors => CursorPage: "list_cursors", Get "/api/v2/cursors", "Feed/ListCursors" [Zone];
-    GetCursor => Cursor: "get_cursor", Get "/api/v2/cursor", "Feed/GetCursor" [Zone];
-    DeleteCursor => (): "delete_cursor", Delete "/api/v2/cursor", "Feed/DeleteCursor" [Zone];
+    CreateCursor => Cursor: "create_cursor", Post "/api/v2/cursors", "Feed/CreateCursor" [Zone; StaysAndNames];
+    ListCursors => CursorPage: "list_cursors", Get "/api/v2/cursors", "Feed/ListCursors" [Zone; Stays];
+    GetCursor => Cursor: "get_cursor", Get "/api/v2/cursor", "Feed/GetCursor" [Zone; Stays];
+    DeleteCursor => (): "delete_cursor", Delete "/api/v2/cursor", "Feed/DeleteCursor" [Zone; Stays];
     AcknowledgeCursor => Cursor:
-        "acknowledge", Post "/api/v2/cursor/acknowledge", "Feed/Acknowledge" [Zone];
-    RewindCursor => Cursor: "rewind_cursor", Post "/api/v2/cursor/rewind", "Feed/RewindCursor" [Zone];
+        "acknowledge", Post "/api/v2/cursor/acknowledge", "Feed/Acknowledge" [Zone; Stays];
+    RewindCursor => Cursor: "rewind_cursor", Post "/api/v2/cursor/rewind", "Feed/RewindCursor" [Zone; Stays];
 }
 
 /// A position in the change feed: after a whole commit, or after one of its changes.

@@ -12,10 +12,12 @@ use crate::json::{Number, Octal, Rfc3339};
 use crate::operation::operations;
 
 operations! { "read":
-    StatPath => Stat: "stat", Get "/api/v2/stat", "Files/Stat" [Path(path) at(at), replica];
-    ListDirectory => EntryPage: "list", Get "/api/v2/list", "Files/List" [Path(path) at(at), replica];
-    MeasureUsage => Usage: "usage", Get "/api/v2/usage", "Files/Usage" [Below(path) at(at), replica];
-    FindDuplicates => Vec<Duplicates>: "duplicates", Get "/api/v2/duplicates", "Files/Duplicates" [Below(path)];
+    StatPath => Stat: "stat", Get "/api/v2/stat", "Files/Stat"
+        [Path(path) at(at), replica; Crosses by crate::crossing::Parts::of_stat];
+    ListDirectory => EntryPage: "list", Get "/api/v2/list", "Files/List" [Path(path) at(at), replica; FansOut];
+    MeasureUsage => Usage: "usage", Get "/api/v2/usage", "Files/Usage" [Below(path) at(at), replica; FansOut];
+    FindDuplicates => Vec<Duplicates>: "duplicates", Get "/api/v2/duplicates", "Files/Duplicates"
+        [Below(path); CrossesAndNames];
 }
 
 /// The state of the zone that a read sees: `latest`, a revision (`42` or `r42`), a minimum revision

@@ -15,15 +15,18 @@ use crate::json::{Acknowledged, Number, Rfc3339};
 use crate::operation::{operations, streams};
 
 operations! { "history":
-    ListVersions => Vec<Version>: "versions", Get "/api/v2/versions", "Files/Versions" [Path(path), replica];
-    Rollback => Changed: "rollback", Post "/api/v2/rollback", "Files/Rollback" [Path(path)];
-    ReadLog => LogPage: "log", Get "/api/v2/log", "Files/Log" [Below(path_prefix), replica];
-    GetRevision => CurrentRevision: "revision", Get "/api/v2/revision", "Files/Revision" [Zone, replica];
-    Sync => CurrentRevision: "sync", Post "/api/v2/sync", "Files/Sync", with_query [Zone];
+    ListVersions => Vec<Version>: "versions", Get "/api/v2/versions", "Files/Versions" [Path(path), replica; Crosses];
+    Rollback => Changed: "rollback", Post "/api/v2/rollback", "Files/Rollback"
+        [Path(path); Crosses, durability(durability)];
+    ReadLog => LogPage: "log", Get "/api/v2/log", "Files/Log"
+        [Below(path_prefix), replica; CrossesAndNames, names(actor, on_behalf_of)];
+    GetRevision => CurrentRevision: "revision", Get "/api/v2/revision", "Files/Revision" [Zone, replica; Crosses];
+    Sync => CurrentRevision: "sync", Post "/api/v2/sync", "Files/Sync", with_query [Zone; FansOut];
 }
 
 streams! { "history":
-    ReadLog => Record: "log", Get "/api/v2/log", "" [Below(path_prefix), replica];
+    ReadLog => Record: "log", Get "/api/v2/log", ""
+        [Below(path_prefix), replica; CrossesAndNames, names(actor, on_behalf_of)];
 }
 
 /// One version of a file's content.

@@ -1,27 +1,32 @@
 //! Requests that manage hooks and plugins. A hook is a user's handler that is called before or
 //! after an operation.
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
+use crate::crossing::{Outward, Rewriter};
 use crate::operation::operations;
+use crate::path::{below, join};
+use crate::quoting::literal_glob;
 
 operations! { "hooks":
     AddHook => Hook:
-        "add_hook", Post "/api/v2/hooks", "Hooks/Add", for_admins [Zone];
+        "add_hook", Post "/api/v2/hooks", "Hooks/Add", for_admins [Zone; FansOut, globs(paths)];
     ListHooks => Vec<Hook>:
-        "list_hooks", Get "/api/v2/hooks", "Hooks/List", for_admins [Zone];
+        "list_hooks", Get "/api/v2/hooks", "Hooks/List", for_admins [Zone; FansOut];
     RemoveHook => Hook:
-        "remove_hook", Delete "/api/v2/hooks/{name}", "Hooks/Remove", for_admins [Zone];
+        "remove_hook", Delete "/api/v2/hooks/{name}", "Hooks/Remove", for_admins [Zone; FansOut];
     EnablePlugin => PluginInfo:
-        "enable_plugin", Post "/api/v2/plugins", "Plugins/Enable", for_admins [Zone];
+        "enable_plugin", Post "/api/v2/plugins", "Plugins/Enable", for_admins [Zone; Follows];
     ListPlugins => Vec<PluginInfo>:
-        "list_plugins", Get "/api/v2/plugins", "Plugins/List" [Zone];
+        "list_plugins", Get "/api/v2/plugins", "Plugins/List" [Zone; Stays];
     DisablePlugin => PluginInfo:
-        "disable_plugin", Delete "/api/v2/plugins/{name}", "Plugins/Disable", for_admins [Zone];
+        "disable_plugin", Delete "/api/v2/plugins/{name}", "Plugins/Disable", for_admins [Zone; Stays];
     CallPlugin => PluginOutput:
-        "call_plugin", Post "/api/v2/plugins/{name}/call", "Plugins/Call", reading [Zone];
+        "call_plugin", Post "/api/v2/plugins/{name}/call", "Plugins/Call", reading [Zone; Stays];
 }
 
 /// When a hook is called.
@@ -81,6 +86,18 @@ pub struct Hook {
     /// The secret that signs requests to the hook's URL. It is returned only when the hook is
     /// added.
     pub secret: Option<String>,
+}
+
+impl Outward for Hook {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> nexus_kernel::Result<()> {
+        let (inner, outer) = (literal_glob(mapping.inner()), literal_glob(mapping.outer()));
+        let rebased = |glob: &String| match below(glob, &inner)? {
+            "" => Some(outer.clone()),
+            rest => Some(join(&outer, rest)),
+        };
+        self.paths = self.paths.iter().filter_map(rebased).collect();
+        Ok(())
+    }
 }
 
 /// A plugin that is enabled.

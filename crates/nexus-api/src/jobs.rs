@@ -11,17 +11,17 @@ use crate::json::Rfc3339;
 use crate::operation::operations;
 
 operations! { "jobs":
-    StartJob => Job: "start_job", Post "/api/v2/jobs", "Jobs/Start", for_admins [Zone];
+    StartJob => Job: "start_job", Post "/api/v2/jobs", "Jobs/Start", for_admins [Zone; Stays];
     StartImport => Job:
-        "start_import", Post "/api/v2/jobs/import", "Jobs/StartImport", for_admins [Zone];
-    ListJobs => Vec<Job>: "list_jobs", Get "/api/v2/jobs", "Jobs/List", for_admins [Zone];
-    GetJob => Job: "job", Get "/api/v2/jobs/{id}", "Jobs/Get", for_admins [Zone];
+        "start_import", Post "/api/v2/jobs/import", "Jobs/StartImport", for_admins [Zone; Stays];
+    ListJobs => Vec<Job>: "list_jobs", Get "/api/v2/jobs", "Jobs/List", for_admins [Zone; Stays];
+    GetJob => Job: "job", Get "/api/v2/jobs/{id}", "Jobs/Get", for_admins [Zone; Stays];
     PauseJob => Job:
-        "pause_job", Post "/api/v2/jobs/{id}/pause", "Jobs/Pause", for_admins, with_query [Zone];
+        "pause_job", Post "/api/v2/jobs/{id}/pause", "Jobs/Pause", for_admins, with_query [Zone; Stays];
     ResumeJob => Job:
-        "resume_job", Post "/api/v2/jobs/{id}/resume", "Jobs/Resume", for_admins, with_query [Zone];
+        "resume_job", Post "/api/v2/jobs/{id}/resume", "Jobs/Resume", for_admins, with_query [Zone; Stays];
     CancelJob => Job:
-        "cancel_job", Post "/api/v2/jobs/{id}/cancel", "Jobs/Cancel", for_admins, with_query [Zone];
+        "cancel_job", Post "/api/v2/jobs/{id}/cancel", "Jobs/Cancel", for_admins, with_query [Zone; Stays];
 }
 
 /// The kind of work that a job does.

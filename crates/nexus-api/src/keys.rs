@@ -13,17 +13,17 @@ use crate::json::{OrNever, Rfc3339};
 use crate::operation::operations;
 
 operations! { "keys":
-    Whoami => Identity: "whoami", Get "/api/v2/whoami", "Admin/Whoami" [Zone];
-    CreateKey => NewKey: "create_key", Post "/api/v2/keys", "Admin/CreateKey", for_admins [Zone];
-    ListKeys => KeyPage: "list_keys", Get "/api/v2/keys", "Admin/ListKeys", for_admins [Zone];
-    GetKey => Key: "get_key", Get "/api/v2/keys/{key_id}", "Admin/GetKey", for_admins [Zone];
-    UpdateKey => Key: "update_key", Patch "/api/v2/keys/{key_id}", "Admin/UpdateKey", for_admins [Zone];
-    LimitKey => Key: "limit_key", Put "/api/v2/keys/{key_id}/rate", "Admin/LimitKey", for_admins [Zone];
-    RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey" [Zone];
-    Delegate => NewKey: "delegate", Post "/api/v2/delegations", "Admin/Delegate" [Zone];
-    ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations" [Zone];
+    Whoami => Identity: "whoami", Get "/api/v2/whoami", "Admin/Whoami" [Zone; Stays];
+    CreateKey => NewKey: "create_key", Post "/api/v2/keys", "Admin/CreateKey", for_admins [Zone; Stays];
+    ListKeys => KeyPage: "list_keys", Get "/api/v2/keys", "Admin/ListKeys", for_admins [Zone; Stays];
+    GetKey => Key: "get_key", Get "/api/v2/keys/{key_id}", "Admin/GetKey", for_admins [Zone; Stays];
+    UpdateKey => Key: "update_key", Patch "/api/v2/keys/{key_id}", "Admin/UpdateKey", for_admins [Zone; Stays];
+    LimitKey => Key: "limit_key", Put "/api/v2/keys/{key_id}/rate", "Admin/LimitKey", for_admins [Zone; Stays];
+    RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey" [Zone; Stays];
+    Delegate => NewKey: "delegate", Post "/api/v2/delegations", "Admin/Delegate" [Zone; Stays];
+    ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations" [Zone; Stays];
     CreateS3Credential => S3Credential:
-        "create_s3_credential", Post "/api/v2/s3/credentials", "Admin/CreateS3Credential" [Zone];
+        "create_s3_credential", Post "/api/v2/s3/credentials", "Admin/CreateS3Credential" [Zone; Stays];
 }
 
 /// The kind of a principal, which is the identity that a caller acts as.

@@ -13,21 +13,21 @@ use crate::operation::operations;
 
 operations! { "learning":
     StartTrajectory => Trajectory:
-        "start_trajectory", Post "/api/v2/trajectories", "Learning/Start" [Zone];
+        "start_trajectory", Post "/api/v2/trajectories", "Learning/Start" [Zone; Crosses];
     AddToTrajectory => Trajectory:
-        "add_to_trajectory", Post "/api/v2/trajectories/{id}", "Learning/Add" [Zone];
+        "add_to_trajectory", Post "/api/v2/trajectories/{id}", "Learning/Add" [Zone; Crosses];
     GetTrajectory => Trajectory:
-        "trajectory", Get "/api/v2/trajectories/{id}", "Learning/Show" [Zone];
+        "trajectory", Get "/api/v2/trajectories/{id}", "Learning/Show" [Zone; Crosses];
     ListTrajectories => Trajectories:
-        "list_trajectories", Get "/api/v2/trajectories", "Learning/List" [Zone];
+        "list_trajectories", Get "/api/v2/trajectories", "Learning/List" [Zone; Crosses];
     Reflect => Lessons:
-        "reflect", Post "/api/v2/trajectories/{id}/reflect", "Learning/DrawLessons", with_query [Zone];
+        "reflect", Post "/api/v2/trajectories/{id}/reflect", "Learning/DrawLessons", with_query [Zone; Crosses];
     UpdatePlaybook => Playbook:
-        "update_playbook", Post "/api/v2/playbooks/{name}", "Learning/ChangePlaybook" [Zone];
+        "update_playbook", Post "/api/v2/playbooks/{name}", "Learning/ChangePlaybook" [Zone; Crosses];
     GetPlaybook => Playbook:
-        "playbook", Get "/api/v2/playbooks/{name}", "Learning/ShowPlaybook" [Zone];
+        "playbook", Get "/api/v2/playbooks/{name}", "Learning/ShowPlaybook" [Zone; Crosses];
     ListPlaybooks => Playbooks:
-        "list_playbooks", Get "/api/v2/playbooks", "Learning/AllPlaybooks" [Zone];
+        "list_playbooks", Get "/api/v2/playbooks", "Learning/AllPlaybooks" [Zone; Crosses];
 }
 
 /// The kind of an event in a trajectory.
@@ -275,4 +275,12 @@ pub struct ListPlaybooks {}
 pub struct Playbooks {
     /// The playbooks, ordered by name.
     pub playbooks: Vec<Playbook>,
+}
+
+crate::outward! {
+    Trajectory { path path }
+    Trajectories { part trajectories }
+    Lessons { part memories }
+    Playbook { path path }
+    Playbooks { part playbooks }
 }

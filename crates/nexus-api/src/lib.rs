@@ -20,6 +20,8 @@ mod conflicts;
 mod contexts;
 mod convert;
 mod credentials;
+#[doc(hidden)]
+pub mod crossing;
 mod erase;
 mod federation;
 mod feed;
@@ -83,6 +85,7 @@ pub use compare::*;
 pub use conflicts::*;
 pub use contexts::*;
 pub use credentials::*;
+pub use crossing::AtMount;
 pub use erase::*;
 pub use federation::*;
 pub use feed::*;

@@ -11,11 +11,11 @@ use crate::operation::operations;
 
 operations! { "links":
     CreatePublicLink => PublicLink:
-        "create_public_link", Post "/api/v2/public-links", "Links/Create" [Path(path)];
+        "create_public_link", Post "/api/v2/public-links", "Links/Create" [Path(path); Follows];
     ListPublicLinks => Vec<PublicLink>:
-        "list_public_links", Get "/api/v2/public-links", "Links/List" [Zone];
+        "list_public_links", Get "/api/v2/public-links", "Links/List" [Zone; Stays];
     RevokePublicLink => PublicLink:
-        "revoke_public_link", Delete "/api/v2/public-links/{id}", "Links/Revoke" [Zone];
+        "revoke_public_link", Delete "/api/v2/public-links/{id}", "Links/Revoke" [Zone; Stays];
 }
 
 /// A URL at which a file or directory can be read without an API key.
@@ -77,3 +77,29 @@ pub struct RevokePublicLink {
     /// The public id of the link.
     pub id: String,
 }
+
+/// What a zone is asked about the path of a link.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LinkCheck {
+    /// Whether the caller owns it.
+    Owner,
+    /// Which restricted directories the link exposes.
+    Exposure,
+}
+
+/// The file or directory that a link shows.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct LinkTarget {
+    /// Its path, with symbolic links resolved.
+    pub path: String,
+    /// Its creator.
+    pub maker: String,
+    /// The references of the mounts on the path, other than subzones.
+    pub borders: Vec<String>,
+    /// For [`LinkCheck::Exposure`], the restricted directories that the caller can read in it.
+    pub restricted: Vec<String>,
+}
+
+crate::outward! { LinkTarget { path path, name maker, path restricted } }

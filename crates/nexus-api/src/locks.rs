@@ -15,12 +15,15 @@ use crate::json::{Acknowledged, Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "locks":
-    AcquireLock => Lease: "acquire_lock", Post "/api/v2/locks", "Locks/Acquire" [Zone];
-    ExtendLock => Lease: "extend_lock", Post "/api/v2/locks/extend", "Locks/Extend" [Zone];
-    ReleaseLock => CurrentRevision: "release_lock", Post "/api/v2/locks/release", "Locks/Release" [Zone];
-    InspectLock => LockState: "inspect_lock", Get "/api/v2/locks/state", "Locks/Inspect" [Zone];
-    ListLocks => LockPage: "list_locks", Get "/api/v2/locks", "Locks/List" [Below(path_prefix)];
-    ForceUnlock => Forced: "force_unlock", Post "/api/v2/locks/force-unlock", "Locks/ForceUnlock" [Zone];
+    AcquireLock => Lease: "acquire_lock", Post "/api/v2/locks", "Locks/Acquire" [Zone; Crosses, lock(resource)];
+    ExtendLock => Lease: "extend_lock", Post "/api/v2/locks/extend", "Locks/Extend" [Zone; Crosses, lock(resource)];
+    ReleaseLock => CurrentRevision: "release_lock", Post "/api/v2/locks/release", "Locks/Release"
+        [Zone; Crosses, lock(resource)];
+    InspectLock => LockState: "inspect_lock", Get "/api/v2/locks/state", "Locks/Inspect"
+        [Zone; Crosses, lock(resource)];
+    ListLocks => LockPage: "list_locks", Get "/api/v2/locks", "Locks/List" [Below(path_prefix); FansOut, names(holder)];
+    ForceUnlock => Forced: "force_unlock", Post "/api/v2/locks/force-unlock", "Locks/ForceUnlock"
+        [Zone; Crosses, lock(resource)];
 }
 
 /// How many holders a lock may have at the same time.

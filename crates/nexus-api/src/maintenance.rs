@@ -7,11 +7,11 @@ use serde_with::skip_serializing_none;
 use crate::operation::{operations, streams};
 
 operations! { "care":
-    CollectGarbage => GcReport: "gc", Post "/api/v2/gc", "Admin/Gc", for_admins, with_query [Zone];
+    CollectGarbage => GcReport: "gc", Post "/api/v2/gc", "Admin/Gc", for_admins, with_query [Zone; Stays];
 }
 
 streams! { "care":
-    Verify => VerifyProgress: "verify", Post "/api/v2/verify", "Admin/Verify", for_admins, with_query [Zone];
+    Verify => VerifyProgress: "verify", Post "/api/v2/verify", "Admin/Verify", for_admins, with_query [Zone; Stays];
 }
 
 /// What garbage collection removed, or would remove in a dry run.

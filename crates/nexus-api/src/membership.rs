@@ -10,17 +10,17 @@ use crate::operation::operations;
 
 operations! { "cluster":
     GetCluster => ClusterInfo:
-        "cluster_status", Get "/api/v2/cluster", "Cluster/Status", for_admins [Zone];
+        "cluster_status", Get "/api/v2/cluster", "Cluster/Status", for_admins [Zone; Stays];
     InviteNode => NodeInvitation:
-        "invite_node", Post "/api/v2/cluster/invite", "Cluster/Invite", for_admins [Zone];
+        "invite_node", Post "/api/v2/cluster/invite", "Cluster/Invite", for_admins [Zone; Stays];
     RemoveNode => ClusterInfo:
-        "remove_node", Post "/api/v2/cluster/remove", "Cluster/Remove", for_admins [Zone];
+        "remove_node", Post "/api/v2/cluster/remove", "Cluster/Remove", for_admins [Zone; Stays];
     TransferLeadership => ClusterInfo:
-        "transfer_leadership", Post "/api/v2/cluster/transfer", "Cluster/Transfer", for_admins [Zone];
+        "transfer_leadership", Post "/api/v2/cluster/transfer", "Cluster/Transfer", for_admins [Zone; Stays];
     DrainNode => ClusterInfo:
-        "drain_node", Post "/api/v2/cluster/drain", "Cluster/Drain", for_admins [Zone];
+        "drain_node", Post "/api/v2/cluster/drain", "Cluster/Drain", for_admins [Zone; Stays];
     RotateClusterKeys => ClusterInfo:
-        "rotate_cluster_keys", Post "/api/v2/cluster/rotate", "Cluster/RotateKeys", for_admins [Zone];
+        "rotate_cluster_keys", Post "/api/v2/cluster/rotate", "Cluster/RotateKeys", for_admins [Zone; Stays];
 }
 
 /// The members of a cluster and their state. It is displayed as a table.

@@ -10,25 +10,30 @@ use crate::SearchMode;
 use crate::json::{Number, Rfc3339};
 use crate::operation::operations;
 
+mod crossing;
+
 operations! { "memories":
     Remember => Remembered:
-        "remember", Post "/api/v2/memories", "Memories/Store" [Path(directory)];
+        "remember", Post "/api/v2/memories", "Memories/Store" [Path(directory); Crosses, enters(supersedes)];
     Recall => Recollection:
-        "recall", Post "/api/v2/memories/recall", "Memories/Find", reading [Zone];
+        "recall", Post "/api/v2/memories/recall", "Memories/Find", reading [Zone; FansOut, searches(directory)];
     UpdateMemory => Memory:
-        "update_memory", Patch "/api/v2/memories", "Memories/Update" [Path(path)];
+        "update_memory", Patch "/api/v2/memories", "Memories/Update" [Path(path); Crosses];
     Forget => Forgotten:
-        "forget", Delete "/api/v2/memories", "Memories/Erase" [Path(path)];
+        "forget", Delete "/api/v2/memories", "Memories/Erase" [Path(path); Crosses as entries];
     ConsolidateMemories => Consolidation:
-        "consolidate_memories", Post "/api/v2/memories/consolidate", "Memories/Consolidate" [Paths(directory, paths, keep)];
+        "consolidate_memories", Post "/api/v2/memories/consolidate", "Memories/Consolidate"
+        [Paths(directory, paths, keep); Crosses];
     GetMemoryGraph => MemoryGraph:
-        "memory_graph", Get "/api/v2/memories/graph", "Memories/Graph" [Zone];
+        "memory_graph", Get "/api/v2/memories/graph", "Memories/Graph" [Zone; FansOut];
     RegisterMemories => MemoryDirectories:
-        "register_memories", Post "/api/v2/memories/directories", "Memories/Register", for_admins [Path(path)];
+        "register_memories", Post "/api/v2/memories/directories", "Memories/Register", for_admins
+        [Path(path); CrossesAndFollows];
     UnregisterMemories => MemoryDirectories:
-        "unregister_memories", Delete "/api/v2/memories/directories", "Memories/Unregister", for_admins [Path(path)];
+        "unregister_memories", Delete "/api/v2/memories/directories", "Memories/Unregister", for_admins
+        [Path(path); Crosses];
     ListMemoryDirectories => MemoryDirectories:
-        "list_memory_directories", Get "/api/v2/memories/directories", "Memories/Directories" [Zone];
+        "list_memory_directories", Get "/api/v2/memories/directories", "Memories/Directories" [Zone; FansOut];
 }
 
 /// The audience of a memory. The scope determines who recalls the memory by default; permissions

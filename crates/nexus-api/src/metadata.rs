@@ -14,14 +14,18 @@ use crate::json::{Acknowledged, TextOrBase64};
 use crate::operation::operations;
 
 operations! { "metadata":
-    GetMetadata => Metadata: "metadata", Get "/api/v2/metadata", "Files/GetMetadata" [Path(path) at(at), replica];
+    GetMetadata => Metadata: "metadata", Get "/api/v2/metadata", "Files/GetMetadata"
+        [Path(path) at(at), replica; Crosses];
     SetMetadata => Changed:
-        "set_metadata", Post "/api/v2/metadata", "Files/SetMetadata" [Path(path), retry_with_key];
-    GetTags => Tags: "tags", Get "/api/v2/tags", "Files/Tags" [Path(path) at(at), replica];
-    SetTags => Changed: "set_tags", Post "/api/v2/tags", "Files/SetTags" [Path(path), retry_with_key];
-    Find => EntryPage: "find", Get "/api/v2/find", "" [Zone, replica];
-    FindByTag => EntryPage: "find_by_tag", Get "", "Files/FindByTag" [Zone, replica];
-    FindByMetadata => EntryPage: "find_by_metadata", Get "", "Files/FindByMetadata" [Zone, replica];
+        "set_metadata", Post "/api/v2/metadata", "Files/SetMetadata"
+        [Path(path), retry_with_key; Crosses, durability(durability)];
+    GetTags => Tags: "tags", Get "/api/v2/tags", "Files/Tags" [Path(path) at(at), replica; Crosses];
+    SetTags => Changed: "set_tags", Post "/api/v2/tags", "Files/SetTags"
+        [Path(path), retry_with_key; Crosses, durability(durability)];
+    Find => EntryPage: "find", Get "/api/v2/find", "" [Zone, replica; Stays];
+    FindByTag => EntryPage: "find_by_tag", Get "", "Files/FindByTag" [Zone, replica; FansOut, searches(path_prefix)];
+    FindByMetadata => EntryPage: "find_by_metadata", Get "", "Files/FindByMetadata"
+        [Zone, replica; FansOut, searches(path_prefix)];
 }
 
 /// The custom metadata of a file or directory.

@@ -1,6 +1,11 @@
 //! The traits and macros that declare API operations, and the descriptor that maps each operation
 //! to its REST route and gRPC method.
 
+use std::sync::Arc;
+
+use nexus_kernel::Result;
+
+use crate::crossing::{Parts, Rewriter};
 use crate::policy::{Policy, Routing};
 
 /// An API request that has a single response. The doc comment of the request type is published in
@@ -24,6 +29,24 @@ pub trait Operation: Send + Sized + 'static {
     fn reads_present(&self) -> bool {
         false
     }
+
+    /// Returns the fields that are rewritten at a mount.
+    #[doc(hidden)]
+    fn parts(&mut self) -> Parts<'_> {
+        Parts::default()
+    }
+
+    /// Copies a request that crosses mounts, if it can be sent twice.
+    #[doc(hidden)]
+    fn duplicate(&self) -> Option<Self> {
+        None
+    }
+
+    /// Rewrites what comes back through a mount.
+    #[doc(hidden)]
+    fn rewrite(_answer: &mut Self::Answer, _rewriter: &Arc<dyn Rewriter>) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// An API request whose response is a stream of items. Its doc comment is published in the same way
@@ -45,6 +68,24 @@ pub trait Streamed: Send + Sized + 'static {
     /// history.
     fn reads_present(&self) -> bool {
         false
+    }
+
+    /// Returns the fields that are rewritten at a mount.
+    #[doc(hidden)]
+    fn parts(&mut self) -> Parts<'_> {
+        Parts::default()
+    }
+
+    /// Copies a request that crosses mounts, if it can be sent twice.
+    #[doc(hidden)]
+    fn duplicate(&self) -> Option<Self> {
+        None
+    }
+
+    /// Rewrites what comes back through a mount.
+    #[doc(hidden)]
+    fn rewrite(_answer: &mut Self::Item, _rewriter: &Arc<dyn Rewriter>) -> Result<()> {
+        Ok(())
     }
 }
 
@@ -196,7 +237,12 @@ macro_rules! ask {
 ///
 /// * a [`Routing`], with the fields that hold the paths,
 /// * `at(field)` if it reads the files as they are now unless that field names another state,
-/// * `replica` and `retry_with_key`, as in [`Policy`].
+/// * `replica` and `retry_with_key`, as in [`Policy`],
+/// * after a semicolon, an [`AtMount`](crate::AtMount),
+/// * the fields that are rewritten at a mount, each after the method of [`Parts`] that adds it. The paths
+///   of the routing are added by `enters`, by the method after `as`, or not at all `as listed`. Instead,
+///   `by` names a function that returns all parts,
+/// * for a request that crosses and is not `Clone`, `; copied by` and a function that copies it if it can.
 macro_rules! operations {
     ($($rows:tt)*) => { $crate::operation::declare! { Operation Answer OPERATIONS $($rows)* } };
 }
@@ -229,9 +275,14 @@ pub(crate) use {declare, operations, streams};
 #[doc(hidden)]
 #[macro_export]
 macro_rules! policy {
-    ($trait:ident: $routing:ident $(($($path:ident),+))? $(at($at:ident))? $(, $flag:ident)*) => {
+    (
+        $trait:ident: $routing:ident $(($($path:ident),+))? $(at($at:ident))? $(, $flag:ident)*;
+        $rule:ident $(as $add:ident)? $(by $parts:path)? $(, $part:ident($($field:ident $(.$inner:ident)*),+))*
+        $(; copied by $copy:expr)?
+    ) => {
         const POLICY: $crate::Policy =
-            $crate::Policy::new(&<Self as $crate::$trait>::ROW, $crate::Routing::$routing)$(.$flag())*;
+            $crate::Policy::new(&<Self as $crate::$trait>::ROW, $crate::Routing::$routing)
+                $(.$flag())*.at_mount($crate::AtMount::$rule);
 
         $(fn path_within(&self, directory: &str) -> Option<&str> {
             None$(.or($crate::PathField::within(&self.$path, directory)))+
@@ -240,5 +291,18 @@ macro_rules! policy {
         $(fn reads_present(&self) -> bool {
             self.$at.is_latest()
         })?
+
+        fn parts(&mut self) -> $crate::crossing::Parts<'_> {
+            $crate::policy!(@paths self [$(as $add)? $(by $parts)?] [$($($path)+)?] $($at)?)
+                $($(.$part(&mut self.$field $(.$inner)*))+)*
+        }
+
+        $crate::at_mount! { $trait $rule $($copy)? }
+    };
+    (@paths $it:ident [] $($fields:tt)*) => { $crate::policy!(@paths $it [as enters] $($fields)*) };
+    (@paths $it:ident [by $parts:path] $($fields:tt)*) => { $parts($it) };
+    (@paths $it:ident [as listed] $($fields:tt)*) => { $crate::crossing::Parts::default() };
+    (@paths $it:ident [as $add:ident] [$($path:ident)*] $($at:ident)?) => {
+        $crate::crossing::Parts::default()$(.$add(&mut $it.$path))*$(.at(&mut $it.$at))?
     };
 }

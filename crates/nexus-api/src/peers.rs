@@ -11,15 +11,15 @@ use crate::operation::operations;
 use crate::sharing::Role;
 
 operations! { "federation":
-    ShareZone => Invitation: "share_zone", Post "/api/v2/peers/shares", "Federation/Share" [Zone];
+    ShareZone => Invitation: "share_zone", Post "/api/v2/peers/shares", "Federation/Share" [Zone; Stays];
     ListZoneShares => Vec<ZoneShare>:
-        "list_zone_shares", Get "/api/v2/peers/shares", "Federation/ListShares" [Zone];
-    UnshareZone => Vec<ZoneShare>: "unshare_zone", Delete "/api/v2/peers/shares", "Federation/Unshare" [Zone];
-    JoinZone => ZoneMount: "join_zone", Post "/api/v2/peers/join", "Federation/Join" [Zone];
-    ListPeers => Vec<Peer>: "list_peers", Get "/api/v2/peers", "Federation/ListPeers" [Zone];
-    ForgetPeer => Vec<ZoneShare>: "forget_peer", Delete "/api/v2/peers", "Federation/ForgetPeer" [Zone];
+        "list_zone_shares", Get "/api/v2/peers/shares", "Federation/ListShares" [Zone; Stays];
+    UnshareZone => Vec<ZoneShare>: "unshare_zone", Delete "/api/v2/peers/shares", "Federation/Unshare" [Zone; Stays];
+    JoinZone => ZoneMount: "join_zone", Post "/api/v2/peers/join", "Federation/Join" [Zone; Stays];
+    ListPeers => Vec<Peer>: "list_peers", Get "/api/v2/peers", "Federation/ListPeers" [Zone; Stays];
+    ForgetPeer => Vec<ZoneShare>: "forget_peer", Delete "/api/v2/peers", "Federation/ForgetPeer" [Zone; Stays];
     AnnounceMove => ZoneLocation:
-        "announce_move", Post "/api/v2/peers/moved", "Federation/AnnounceMove", for_admins [Zone];
+        "announce_move", Post "/api/v2/peers/moved", "Federation/AnnounceMove", for_admins [Zone; Stays];
 }
 
 /// Share a directory with another cluster, and return a one-time invitation.

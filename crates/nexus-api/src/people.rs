@@ -11,29 +11,29 @@ use crate::operation::operations;
 
 operations! { "people":
     CreateUser => User:
-        "create_user", Post "/api/v2/users", "People/CreateUser", for_admins [Zone];
+        "create_user", Post "/api/v2/users", "People/CreateUser", for_admins [Zone; Stays];
     ListUsers => Vec<User>:
-        "list_users", Get "/api/v2/users", "People/ListUsers", for_admins [Zone];
+        "list_users", Get "/api/v2/users", "People/ListUsers", for_admins [Zone; Stays];
     UpdateUser => User:
-        "update_user", Patch "/api/v2/users/{name}", "People/UpdateUser", for_admins [Zone];
+        "update_user", Patch "/api/v2/users/{name}", "People/UpdateUser", for_admins [Zone; Stays];
     DeleteUser => User:
-        "delete_user", Delete "/api/v2/users/{name}", "People/DeleteUser", for_admins [Zone];
+        "delete_user", Delete "/api/v2/users/{name}", "People/DeleteUser", for_admins [Zone; Stays];
     SetPassword => User:
-        "set_password", Put "/api/v2/users/{name}/password", "People/SetPassword" [Zone];
+        "set_password", Put "/api/v2/users/{name}/password", "People/SetPassword" [Zone; Stays];
     CreateScimToken => NewKey:
-        "create_scim_token", Post "/api/v2/scim-tokens", "People/CreateScimToken", for_admins [Zone];
+        "create_scim_token", Post "/api/v2/scim-tokens", "People/CreateScimToken", for_admins [Zone; Stays];
     SignIn => NewKey:
-        "sign_in", Post "/api/v2/sessions", "People/SignIn" [Zone];
+        "sign_in", Post "/api/v2/sessions", "People/SignIn" [Zone; Stays];
     RegisterAgent => Agent:
-        "register_agent", Post "/api/v2/agents", "People/RegisterAgent" [Zone];
+        "register_agent", Post "/api/v2/agents", "People/RegisterAgent" [Zone; Stays];
     ListAgents => Vec<Agent>:
-        "list_agents", Get "/api/v2/agents", "People/ListAgents" [Zone];
+        "list_agents", Get "/api/v2/agents", "People/ListAgents" [Zone; Stays];
     SuspendAgent => Agent:
-        "suspend_agent", Post "/api/v2/agents/{name}/suspend", "People/SuspendAgent" [Zone];
+        "suspend_agent", Post "/api/v2/agents/{name}/suspend", "People/SuspendAgent" [Zone; Stays];
     RemoveAgent => Agent:
-        "remove_agent", Delete "/api/v2/agents/{name}", "People/RemoveAgent" [Zone];
+        "remove_agent", Delete "/api/v2/agents/{name}", "People/RemoveAgent" [Zone; Stays];
     Heartbeat => Agent:
-        "heartbeat", Post "/api/v2/heartbeat", "People/Heartbeat" [Zone];
+        "heartbeat", Post "/api/v2/heartbeat", "People/Heartbeat" [Zone; Stays];
 }
 
 /// A person with an account.

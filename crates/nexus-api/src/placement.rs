@@ -8,9 +8,9 @@ use crate::operation::operations;
 
 operations! { "cluster":
     GetPlacement => Placement:
-        "zone_placement", Get "/api/v2/cluster/placement", "Cluster/GetPlacement", for_admins [Zone];
+        "zone_placement", Get "/api/v2/cluster/placement", "Cluster/GetPlacement", for_admins [Zone; Stays];
     MoveZone => ZonePlacement:
-        "move_zone", Post "/api/v2/cluster/move", "Cluster/MoveZone", for_admins [Zone];
+        "move_zone", Post "/api/v2/cluster/move", "Cluster/MoveZone", for_admins [Zone; Stays];
 }
 
 /// Show which nodes store and lead each zone.

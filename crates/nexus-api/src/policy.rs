@@ -1,6 +1,7 @@
 //! The policy of an API operation: how it is routed, whether a replica may serve it, and whether it
 //! may be retried.
 
+use crate::AtMount;
 use crate::operation::{Right, Row};
 
 /// The properties of an operation that dispatchers, clusters and clients act on.
@@ -13,6 +14,8 @@ pub struct Policy {
     pub replica: bool,
     /// Whether a client may resend the request if the response was lost.
     pub retry: Retry,
+    /// What the request does at a mount point.
+    pub at_mount: AtMount,
 }
 
 /// How the zone that serves a request is chosen.
@@ -54,7 +57,14 @@ impl Policy {
             routing,
             replica: false,
             retry,
+            at_mount: AtMount::Stays,
         }
+    }
+
+    /// Sets what the request does at a mount point. By default it stays in the caller's zone.
+    #[must_use]
+    pub const fn at_mount(self, at_mount: AtMount) -> Self {
+        Self { at_mount, ..self }
     }
 
     /// Allows any replica to serve the request.

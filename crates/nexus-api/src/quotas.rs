@@ -7,15 +7,20 @@ use crate::operation::operations;
 
 operations! { "quotas":
     ListQuotas => Vec<QuotaUse>:
-        "list_quotas", Get "/api/v2/quotas", "Quotas/List" [Path(path)];
+        "list_quotas", Get "/api/v2/quotas", "Quotas/List" [Path(path); FansOut as searches];
     ListInodeQuotas => Vec<QuotaUse>:
-        "list_inode_quotas", Get "", "Quotas/ListOfInode" [Zone];
+        "list_inode_quotas", Get "", "Quotas/ListOfInode" [Zone; Crosses];
     SetQuota => Vec<QuotaUse>:
-        "set_quota", Patch "/api/v2/quotas", "Quotas/Set", for_admins [Path(path)];
+        "set_quota", Patch "/api/v2/quotas", "Quotas/Set", for_admins [Path(path); FansOut];
     CheckSpace => Vec<QuotaUse>:
-        "check_space", Get "/api/v2/quotas/check", "Quotas/Check" [Path(path), retry_with_key];
+        "check_space", Get "/api/v2/quotas/check", "Quotas/Check" [Path(path), retry_with_key; Crosses];
     MeasureStorage => StorageUsage:
-        "storage_usage", Get "/api/v2/storage", "Quotas/MeasureStorage", for_admins [Path(path)];
+        "storage_usage", Get "/api/v2/storage", "Quotas/MeasureStorage", for_admins [Path(path); CrossesAndNames as searches];
+}
+
+crate::outward! {
+    StorageUsage { part largest, part quotas }
+    StorageEntry { path path }
 }
 
 /// The gRPC metadata in which a streamed write announces the size of its content.

@@ -9,14 +9,14 @@ use crate::json::Number;
 use crate::operation::operations;
 
 operations! { "records":
-    AskSql => SqlAnswer: "sql", Post "/api/v2/sql", "Records/Sql", for_admins [Zone];
-    GetSqlSchema => SqlSchema: "sql_schema", Get "/api/v2/sql/schema", "Records/Schema", for_admins [Zone];
+    AskSql => SqlAnswer: "sql", Post "/api/v2/sql", "Records/Sql", for_admins [Zone; Follows];
+    GetSqlSchema => SqlSchema: "sql_schema", Get "/api/v2/sql/schema", "Records/Schema", for_admins [Zone; Stays];
     GetRecordsStatus => RecordsStatus:
-        "records_status", Get "/api/v2/records", "Records/Status", for_admins [Zone];
+        "records_status", Get "/api/v2/records", "Records/Status", for_admins [Zone; Stays];
     WaitForRecords => RecordsStatus:
-        "wait_for_records", Get "/api/v2/records/wait", "Records/Wait", for_admins [Zone];
+        "wait_for_records", Get "/api/v2/records/wait", "Records/Wait", for_admins [Zone; Stays];
     RebuildRecords => RecordsStatus:
-        "rebuild_records", Post "/api/v2/records/rebuild", "Records/Rebuild", for_admins, with_query [Zone];
+        "rebuild_records", Post "/api/v2/records/rebuild", "Records/Rebuild", for_admins, with_query [Zone; Stays];
 }
 
 /// Run a SQL query over files, metadata, tags, operations, versions and snapshots.
@@ -36,6 +36,17 @@ pub struct AskSql {
     /// Query the tables as they are, without waiting for them to include the latest changes.
     #[serde(default)]
     pub stale: bool,
+    /// Query only this zone's own rows, which is faster, and leave out all mounted zones.
+    #[serde(default)]
+    pub no_mounts: bool,
+    /// Also include the cluster's mounted zones that are not subzones, even if the query names no path in
+    /// them. This needs an administrator of the root zone.
+    #[serde(default)]
+    pub cross_mounts: bool,
+    /// The rows of mounted zones, by table. The node adds them, and no protocol carries them.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub mounted_rows: Vec<(&'static str, Vec<Vec<SqlValue>>)>,
 }
 
 /// The result of a SQL query.

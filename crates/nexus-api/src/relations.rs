@@ -13,21 +13,21 @@ use crate::sharing::Verdict;
 
 operations! { "relations":
     GetRelationSchema => RelationSchema:
-        "get_relation_schema", Get "/api/v2/relations/schema", "Relations/GetSchema", for_admins [Zone];
+        "get_relation_schema", Get "/api/v2/relations/schema", "Relations/GetSchema", for_admins [Zone; Stays];
     SetRelationSchema => CurrentRevision:
-        "set_relation_schema", Put "/api/v2/relations/schema", "Relations/SetSchema", for_admins [Zone];
+        "set_relation_schema", Put "/api/v2/relations/schema", "Relations/SetSchema", for_admins [Zone; Stays];
     WriteRelations => CurrentRevision:
-        "write_relations", Post "/api/v2/relations", "Relations/Write", for_admins [Zone];
+        "write_relations", Post "/api/v2/relations", "Relations/Write", for_admins [Zone; Stays];
     ReadRelations => RelationPage:
-        "read_relations", Get "/api/v2/relations", "Relations/Read", for_admins [Zone];
+        "read_relations", Get "/api/v2/relations", "Relations/Read", for_admins [Zone; Stays];
     CheckRelations => Vec<Verdict>:
-        "check_relations", Post "/api/v2/relations/check", "Relations/Check", for_admins [Zone];
+        "check_relations", Post "/api/v2/relations/check", "Relations/Check", for_admins [Zone; Stays];
     LookUpRelations => RelationPage:
-        "look_up_relations", Get "/api/v2/relations/lookup", "Relations/LookUp", for_admins [Zone];
+        "look_up_relations", Get "/api/v2/relations/lookup", "Relations/LookUp", for_admins [Zone; Stays];
     ExpandRelation => RelationExpansion:
-        "expand_relation", Get "/api/v2/relations/expand", "Relations/Expand", for_admins [Zone];
+        "expand_relation", Get "/api/v2/relations/expand", "Relations/Expand", for_admins [Zone; Stays];
     WatchRelations => RelationChanges:
-        "watch_relations", Get "/api/v2/relations/changes", "Relations/Watch", for_admins [Zone];
+        "watch_relations", Get "/api/v2/relations/changes", "Relations/Watch", for_admins [Zone; Stays];
 }
 
 /// Show the schema that defines the object types for relationships.

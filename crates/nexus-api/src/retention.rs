@@ -13,13 +13,20 @@ use crate::operation::operations;
 
 operations! { "retention":
     SetRetention => RetentionPolicy:
-        "set_retention", Put "/api/v2/retention", "Retention/Set", for_admins [Zone];
+        "set_retention", Put "/api/v2/retention", "Retention/Set", for_admins [Zone; FansOut, globs(pattern)];
     ListRetention => Vec<RetentionPolicy>:
-        "list_retention", Get "/api/v2/retention", "Retention/List", for_admins [Zone];
+        "list_retention", Get "/api/v2/retention", "Retention/List", for_admins [Zone; Follows];
     RemoveRetention => PoliciesLeft:
-        "remove_retention", Delete "/api/v2/retention", "Retention/Remove", for_admins [Zone];
+        "remove_retention", Delete "/api/v2/retention", "Retention/Remove", for_admins [Zone; FansOut, globs(pattern)];
     RunRetention => CompactReport:
-        "run_retention", Post "/api/v2/retention/run", "Retention/Run", for_admins, with_query [Zone];
+        "run_retention", Post "/api/v2/retention/run", "Retention/Run", for_admins, with_query [Zone; FansOut];
+}
+
+// Only administrators get these, and the router restores the patterns.
+crate::outward! {
+    RetentionPolicy { name actor }
+    PoliciesLeft {}
+    CompactReport {}
 }
 
 /// A policy that limits how much history is kept for the files that match a pattern.

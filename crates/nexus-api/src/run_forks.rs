@@ -10,6 +10,27 @@ const MARK: &str = ".run-";
 const SANDBOX: &str = "sb-";
 const SANDBOX_DIGITS: usize = 16;
 
+/// The start of the id of a subfork: the run fork of a subzone's root that a fork in its parent mounts.
+#[doc(hidden)]
+pub const SUBFORK: &str = "subfork-";
+
+/// Returns the path of a subfork in its zone.
+#[doc(hidden)]
+#[must_use]
+pub fn subfork_path(id: &str) -> String {
+    format!("/{MARK}{id}")
+}
+
+/// Returns the id of the subfork that has this name, or that contains this path.
+#[doc(hidden)]
+#[must_use]
+pub fn subfork_of(path: &str) -> Option<&str> {
+    let rest = path.trim_start_matches('/').strip_prefix(MARK)?;
+    rest.split('/')
+        .next()
+        .filter(|id| id.starts_with(SUBFORK) && id.len() == SUBFORK.len() + 32)
+}
+
 /// Returns whether a fork created with this name is a run fork.
 #[must_use]
 pub fn is_name(name: &str) -> bool {

@@ -11,9 +11,9 @@ use crate::json::{Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "history":
-    ListSaves => Vec<Save>: "saves", Get "/api/v2/saves", "Compare/ListSaves" [Path(path), replica];
+    ListSaves => Vec<Save>: "saves", Get "/api/v2/saves", "Compare/ListSaves" [Path(path), replica; Crosses];
     ListDeleted => DeletionPage:
-        "list_deleted", Get "/api/v2/deleted", "Compare/ListDeleted" [Path(path), replica];
+        "list_deleted", Get "/api/v2/deleted", "Compare/ListDeleted" [Path(path), replica; FansOut];
 }
 
 /// List the saves of a file, newest first.
@@ -75,7 +75,7 @@ impl From<Version> for Save {
 /// List what was deleted at or below a path and is still missing, newest first.
 ///
 /// A directory that was deleted with its contents is one entry. Temporary files, and files that an editor
-/// replaced, are left out. The list covers the zone that the path leads to.
+/// replaced, are left out. The list covers the zone that the path leads to, and its subzones.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -7,8 +7,10 @@ use crate::files::{At, DirEntry};
 use crate::operation::streams;
 
 streams! { "read":
-    Glob => DirEntry: "glob", Get "/api/v2/glob", "Files/Glob" [Below(path) at(at), replica];
-    Grep => GrepMatch: "grep", Get "/api/v2/grep", "Files/Grep" [Below(path) at(at), replica];
+    Glob => DirEntry: "glob", Get "/api/v2/glob", "Files/Glob"
+        [Below(path) at(at), replica; FansOut as searches, globs(pattern)];
+    Grep => GrepMatch: "grep", Get "/api/v2/grep", "Files/Grep"
+        [Below(path) at(at), replica; FansOut as searches, globs(file_pattern)];
 }
 
 /// A line that matches a regular expression.

@@ -1,6 +1,8 @@
 //! Requests that share files by granting roles, restrict directories, explain access and manage
 //! groups.
 
+use std::collections::BTreeSet;
+
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,13 +12,15 @@ use crate::json::{Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "sharing":
-    Share => Sharing: "share", Post "/api/v2/shares", "Shares/Share" [Path(path)];
-    Unshare => Sharing: "unshare", Delete "/api/v2/shares", "Shares/Unshare" [Path(path)];
-    Restrict => Sharing: "restrict", Post "/api/v2/shares/restrict", "Shares/Restrict" [Path(path)];
-    GetSharing => Sharing: "who", Get "/api/v2/shares", "Shares/Who" [Path(path)];
-    ExplainAccess => Verdict: "why", Get "/api/v2/shares/why", "Shares/Why" [Path(path)];
-    ChangeGroup => Group: "change_group", Post "/api/v2/groups", "Shares/ChangeGroup", for_admins [Zone];
-    ListGroups => Vec<Group>: "list_groups", Get "/api/v2/groups", "Shares/ListGroups", for_admins [Zone];
+    Share => Sharing: "share", Post "/api/v2/shares", "Shares/Share" [Path(path); CrossesAndFollows, subject(with)];
+    Unshare => Sharing: "unshare", Delete "/api/v2/shares", "Shares/Unshare"
+        [Path(path); CrossesAndFollows, subject(with)];
+    Restrict => Sharing: "restrict", Post "/api/v2/shares/restrict", "Shares/Restrict" [Path(path); CrossesAndFollows];
+    GetSharing => Sharing: "who", Get "/api/v2/shares", "Shares/Who" [Path(path); Crosses];
+    ExplainAccess => Verdict: "why", Get "/api/v2/shares/why", "Shares/Why"
+        [Path(path); Crosses, subject(subject), names(groups)];
+    ChangeGroup => Group: "change_group", Post "/api/v2/groups", "Shares/ChangeGroup", for_admins [Zone; Stays];
+    ListGroups => Vec<Group>: "list_groups", Get "/api/v2/groups", "Shares/ListGroups", for_admins [Zone; Stays];
 }
 
 /// The access that a subject has to a file, or to a directory and everything in it.
@@ -126,6 +130,65 @@ pub struct Sharing {
     /// its own directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hard_links: Vec<HardLinkAccess>,
+}
+
+impl Sharing {
+    /// Returns the subjects that can read under the rules `after`, but not under these.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new_readers(&self, after: &Self) -> BTreeSet<String> {
+        let named = |sharing: &Self, denied: bool| -> BTreeSet<String> {
+            let grants = sharing.grants.iter();
+            let grants = grants.filter(|grant| (grant.role == Role::Denied) == denied);
+            grants.map(|grant| grant.subject.clone()).collect()
+        };
+        let is_open = |sharing: &Self| {
+            sharing.restricted_at.is_none() || named(sharing, false).contains("everyone")
+        };
+        let mut new = &(&named(after, false) - &named(self, false)) - &named(after, true);
+        let no_longer_denied = &named(self, true) - &named(after, true);
+        if is_open(self) || is_open(after) {
+            new.retain(|name| name.starts_with("link:"));
+        }
+        match (is_open(self), is_open(after)) {
+            (false, true) => _ = new.insert("everyone with a key".into()),
+            (true, true) => new.extend(no_longer_denied),
+            (_, false) => new.extend(&no_longer_denied & &named(after, false)),
+        }
+        new
+    }
+
+    /// Returns the warning for what was moved or copied to `path` in another zone, if more people can read it
+    /// there. Rules are `None` if they are unknown, as those of a peer are.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn warning_between_zones(
+        before: Option<Self>,
+        after: Option<Self>,
+        path: &str,
+    ) -> Option<String> {
+        let plain = |mut sharing: Self| {
+            sharing.grants.retain(|it| it.subject != "group:+admins");
+            for grant in &mut sharing.grants {
+                if grant.subject == "group:+everyone" {
+                    "everyone".clone_into(&mut grant.subject);
+                }
+            }
+            sharing
+        };
+        match (before.map(plain), after.map(plain)) {
+            (Some(before), Some(after)) => {
+                let new = Vec::from_iter(before.new_readers(&after)).join(", ");
+                (!new.is_empty()).then(|| {
+                    format!("{path} can now be read by {new}, because roles stay in their zone")
+                })
+            }
+            (Some(before), None) if before.restricted_at.is_none() => None,
+            _ => Some(format!(
+                "more people may now be able to read {path}, because roles stay in their zone; check the roles there"
+            )),
+        }
+    }
 }
 
 /// The access to a file through one of its other hard links.

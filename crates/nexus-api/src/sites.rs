@@ -10,17 +10,17 @@ use crate::operation::operations;
 
 operations! { "sites":
     GetZoneStatus => ZoneStatus:
-        "get_zone_status", Get "/api/v2/sites", "Sites/Status", for_admins [Zone];
+        "get_zone_status", Get "/api/v2/sites", "Sites/Status", for_admins [Zone; Stays];
     SetConsistency => ZoneStatus:
-        "set_consistency", Put "/api/v2/sites/consistency", "Sites/SetConsistency", for_admins [Zone];
+        "set_consistency", Put "/api/v2/sites/consistency", "Sites/SetConsistency", for_admins [Zone; Stays];
     WaitForReplication => Replicated:
-        "wait_for_replication", Get "/api/v2/sites/wait", "Sites/Wait" [Path(path)];
+        "wait_for_replication", Get "/api/v2/sites/wait", "Sites/Wait" [Path(path); Crosses];
     RemoveSite => ZoneStatus:
-        "remove_site", Delete "/api/v2/sites", "Sites/Remove", for_admins [Zone];
+        "remove_site", Delete "/api/v2/sites", "Sites/Remove", for_admins [Zone; Stays];
     ShareReplica => ReplicaInvitation:
-        "share_replica", Post "/api/v2/sites/invitations", "Sites/Share", for_admins [Zone];
+        "share_replica", Post "/api/v2/sites/invitations", "Sites/Share", for_admins [Zone; Stays];
     JoinReplica => ZoneStatus:
-        "join_replica", Post "/api/v2/sites/join", "Sites/Join", for_admins [Zone];
+        "join_replica", Post "/api/v2/sites/join", "Sites/Join", for_admins [Zone; Stays];
 }
 
 /// The consistency mode of a zone, which decides when a write is acknowledged.

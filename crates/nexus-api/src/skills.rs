@@ -12,21 +12,24 @@ use crate::operation::operations;
 
 operations! { "skills":
     ListSkills => SkillList:
-        "list_skills", Get "/api/v2/skills", "Skills/List" [Zone];
+        "list_skills", Get "/api/v2/skills", "Skills/List" [Zone; FansOut, enters(workspace)];
     GetSkill => Skill:
-        "skill", Get "/api/v2/skills/one", "Skills/Show" [Zone];
+        "skill", Get "/api/v2/skills/one", "Skills/Show" [Zone; Crosses, absolute(name), enters(workspace)];
     InstallSkill => SkillList:
-        "install_skill", Post "/api/v2/skills/install", "Skills/Install" [Zone];
+        "install_skill", Post "/api/v2/skills/install", "Skills/Install"
+        [Zone; Crosses, absolute(name), enters(workspace)];
     ImportSkills => SkillList:
-        "import_skills", Post "/api/v2/skills/import", "Skills/Import" [Zone];
+        "import_skills", Post "/api/v2/skills/import", "Skills/Import" [Zone; Crosses, enters(workspace)];
     ExportSkill => SkillArchive:
-        "export_skill", Get "/api/v2/skills/export", "Skills/Export" [Zone];
+        "export_skill", Get "/api/v2/skills/export", "Skills/Export"
+        [Zone; Crosses, absolute(name), enters(workspace)];
     PublishSkill => SkillProposal:
-        "publish_skill", Post "/api/v2/skills/proposals", "Skills/Propose" [Zone];
+        "publish_skill", Post "/api/v2/skills/proposals", "Skills/Propose"
+        [Zone; Stays, absolute(name), enters(workspace)];
     ListSkillProposals => SkillProposals:
-        "list_skill_proposals", Get "/api/v2/skills/proposals", "Skills/Proposals" [Zone];
+        "list_skill_proposals", Get "/api/v2/skills/proposals", "Skills/Proposals" [Zone; Stays];
     DecideSkill => SkillProposal:
-        "decide_skill", Post "/api/v2/skills/proposals/{id}", "Skills/Decide" [Zone];
+        "decide_skill", Post "/api/v2/skills/proposals/{id}", "Skills/Decide" [Zone; Stays];
 }
 
 /// Where a skill is installed. If several tiers have a skill with the same name, the tier listed
@@ -249,4 +252,10 @@ pub struct DecideSkill {
     pub approve: bool,
     /// A reason to show to the proposer.
     pub reason: Option<String>,
+}
+
+crate::outward! {
+    Skill { path path }
+    SkillList { part skills }
+    SkillArchive {}
 }

@@ -9,11 +9,20 @@ use crate::json::{Number, OrNever, Rfc3339};
 use crate::operation::operations;
 
 operations! { "snapshots":
-    CreateSnapshot => Snapshot: "create_snapshot", Post "/api/v2/snapshots", "Snapshots/Create" [Path(path)];
-    ListSnapshots => SnapshotPage: "list_snapshots", Get "/api/v2/snapshots", "Snapshots/List" [Below(path)];
-    GetSnapshot => Snapshot: "get_snapshot", Get "/api/v2/snapshots/{name}", "Snapshots/Get" [Zone];
-    UpdateSnapshot => Snapshot: "update_snapshot", Patch "/api/v2/snapshots/{name}", "Snapshots/Update" [Zone];
-    DeleteSnapshot => Snapshot: "delete_snapshot", Delete "/api/v2/snapshots/{name}", "Snapshots/Delete" [Zone];
+    CreateSnapshot => Snapshot: "create_snapshot", Post "/api/v2/snapshots", "Snapshots/Create"
+        [Path(path); FansOut];
+    ListSnapshots => SnapshotPage: "list_snapshots", Get "/api/v2/snapshots", "Snapshots/List" [Below(path); FansOut];
+    GetSnapshot => Snapshot: "get_snapshot", Get "/api/v2/snapshots/{name}", "Snapshots/Get"
+        [Zone; FansOut, enters(path)];
+    UpdateSnapshot => Snapshot: "update_snapshot", Patch "/api/v2/snapshots/{name}", "Snapshots/Update"
+        [Zone; FansOut, enters(path)];
+    DeleteSnapshot => Snapshot: "delete_snapshot", Delete "/api/v2/snapshots/{name}", "Snapshots/Delete"
+        [Zone; FansOut, enters(path)];
+}
+
+crate::outward! {
+    Snapshot { path path, name actor }
+    SnapshotPage { part snapshots }
 }
 
 /// A named revision of a directory.
@@ -101,6 +110,10 @@ pub struct CreateSnapshot {
     #[serde_as(as = "Option<Rfc3339>")]
     #[serde(default)]
     pub expires: Option<Timestamp>,
+    /// Also include the independent zones of this cluster that are mounted below the directory, where
+    /// the caller may write. Subzones are always included.
+    #[serde(default)]
+    pub cross_mounts: bool,
 }
 
 /// List snapshots, ordered by name.
@@ -126,6 +139,9 @@ pub struct ListSnapshots {
 pub struct GetSnapshot {
     /// The name of the snapshot.
     pub name: String,
+    /// The directory of the snapshot. It is needed only if the name is ambiguous, or
+    /// if the users of an independent zone created the snapshot.
+    pub path: Option<String>,
 }
 
 /// Change the description, tags, pin or expiry of a snapshot.
@@ -138,6 +154,9 @@ pub struct GetSnapshot {
 pub struct UpdateSnapshot {
     /// The name of the snapshot.
     pub name: String,
+    /// The directory of the snapshot. It is needed only if the name is ambiguous, or
+    /// if the users of an independent zone created the snapshot.
+    pub path: Option<String>,
     /// The new description.
     pub description: Option<String>,
     /// The new tags, which replace all existing ones.
@@ -157,4 +176,7 @@ pub struct UpdateSnapshot {
 pub struct DeleteSnapshot {
     /// The name of the snapshot.
     pub name: String,
+    /// The directory of the snapshot. It is needed only if the name is ambiguous, or
+    /// if the users of an independent zone created the snapshot.
+    pub path: Option<String>,
 }

@@ -11,13 +11,13 @@ use crate::operation::operations;
 
 operations! { "stores":
     MountStore => StoreMount:
-        "mount_store", Post "/api/v2/stores", "Stores/Mount", for_admins [Path(path)];
+        "mount_store", Post "/api/v2/stores", "Stores/Mount", for_admins [Path(path); Stays];
     ListStores => Vec<StoreMount>:
-        "list_stores", Get "/api/v2/stores", "Stores/List", for_admins [Zone];
+        "list_stores", Get "/api/v2/stores", "Stores/List", for_admins [Zone; Stays];
     UnmountStore => StoreMount:
-        "unmount_store", Delete "/api/v2/stores", "Stores/Unmount", for_admins [Path(path)];
+        "unmount_store", Delete "/api/v2/stores", "Stores/Unmount", for_admins [Path(path); Stays];
     SyncStore => StoreSync:
-        "sync_store", Post "/api/v2/stores/sync", "Stores/Sync", for_admins [Path(path)];
+        "sync_store", Post "/api/v2/stores/sync", "Stores/Sync", for_admins [Path(path); Stays];
 }
 
 /// An external bucket or folder that is attached as a directory.

@@ -11,23 +11,24 @@ use crate::operation::operations;
 
 operations! { "subscriptions":
     CreateWebhook => Subscription:
-        "create_webhook", Post "/api/v2/webhooks", "Webhooks/Create" [Zone];
+        "create_webhook", Post "/api/v2/webhooks", "Webhooks/Create" [Zone; Follows, patterns(paths)];
     ListWebhooks => Vec<Subscription>:
-        "list_webhooks", Get "/api/v2/webhooks", "Webhooks/List" [Zone];
+        "list_webhooks", Get "/api/v2/webhooks", "Webhooks/List" [Zone; Stays];
     RemoveWebhook => Subscription:
-        "remove_webhook", Delete "/api/v2/webhooks/{name}", "Webhooks/Remove" [Zone];
+        "remove_webhook", Delete "/api/v2/webhooks/{name}", "Webhooks/Remove" [Zone; Stays];
     RotateWebhookSecret => Subscription:
-        "rotate_webhook_secret", Post "/api/v2/webhooks/{name}/rotate", "Webhooks/Rotate" [Zone];
+        "rotate_webhook_secret", Post "/api/v2/webhooks/{name}/rotate", "Webhooks/Rotate" [Zone; Stays];
     ReplayWebhook => Subscription:
-        "replay_webhook", Post "/api/v2/webhooks/{name}/replay", "Webhooks/Replay" [Zone];
+        "replay_webhook", Post "/api/v2/webhooks/{name}/replay", "Webhooks/Replay" [Zone; Stays];
     ListDeliveries => DeliveryPage:
-        "list_deliveries", Get "/api/v2/webhooks/{name}/deliveries", "Webhooks/ListDeliveries" [Zone];
+        "list_deliveries", Get "/api/v2/webhooks/{name}/deliveries", "Webhooks/ListDeliveries" [Zone; Stays];
     CreateExporter => Subscription:
-        "create_exporter", Post "/api/v2/exporters", "Exporters/Create", for_admins [Zone];
+        "create_exporter", Post "/api/v2/exporters", "Exporters/Create", for_admins
+        [Zone; Follows, patterns(paths)];
     ListExporters => ExporterList:
-        "list_exporters", Get "/api/v2/exporters", "Exporters/List", for_admins [Zone];
+        "list_exporters", Get "/api/v2/exporters", "Exporters/List", for_admins [Zone; Stays];
     RemoveExporter => Subscription:
-        "remove_exporter", Delete "/api/v2/exporters/{name}", "Exporters/Remove", for_admins [Zone];
+        "remove_exporter", Delete "/api/v2/exporters/{name}", "Exporters/Remove", for_admins [Zone; Stays];
 }
 
 /// The state of the delivery of an event.

@@ -13,22 +13,26 @@ use crate::policy::PathField;
 use crate::steps::Step;
 
 operations! { "tasks":
-    SubmitTask => Task: "submit_task", Post "/api/v2/tasks", "Tasks/Submit" [Path(queue), retry_with_key];
+    SubmitTask => Task: "submit_task", Post "/api/v2/tasks", "Tasks/Submit" [Path(queue), retry_with_key; Crosses];
     SubmitTasks => SubmittedTasks:
-        "submit_tasks", Post "/api/v2/tasks/batch", "Tasks/SubmitMany" [Paths(tasks), retry_with_key];
-    NextTask => TakenTask: "next_task", Post "/api/v2/tasks/next", "Tasks/Next" [Path(queue), retry_with_key];
+        "submit_tasks", Post "/api/v2/tasks/batch", "Tasks/SubmitMany"
+        [Paths(tasks), retry_with_key; Crosses as queues];
+    NextTask => TakenTask: "next_task", Post "/api/v2/tasks/next", "Tasks/Next" [Path(queue), retry_with_key; Crosses];
     HeartbeatTask => Task:
-        "heartbeat_task", Post "/api/v2/tasks/heartbeat", "Tasks/Heartbeat" [Path(queue), retry_with_key];
+        "heartbeat_task", Post "/api/v2/tasks/heartbeat", "Tasks/Heartbeat" [Path(queue), retry_with_key; Crosses];
     CompleteTask => CompletedTask:
-        "complete_task", Post "/api/v2/tasks/complete", "Tasks/Complete" [Paths(queue, steps), retry_with_key];
-    FailTask => Task: "fail_task", Post "/api/v2/tasks/fail", "Tasks/Fail" [Path(queue), retry_with_key];
-    CancelTask => Task: "cancel_task", Post "/api/v2/tasks/cancel", "Tasks/Cancel" [Path(queue)];
-    RetryTask => Task: "retry_task", Post "/api/v2/tasks/retry", "Tasks/Retry" [Path(queue)];
-    GetTask => Task: "get_task", Get "/api/v2/tasks/state", "Tasks/Get" [Path(queue)];
-    ListTasks => TaskPage: "list_tasks", Get "/api/v2/tasks", "Tasks/List" [Path(queue)];
-    ListQueues => TaskQueuePage: "list_queues", Get "/api/v2/queues", "Tasks/ListQueues" [Below(path_prefix)];
-    ShareQueue => TaskQueue: "share_queue", Post "/api/v2/queues/share", "Tasks/ShareQueue" [Path(queue)];
-    ClearQueue => TaskQueue: "clear_queue", Post "/api/v2/queues/clear", "Tasks/ClearQueue" [Path(queue)];
+        "complete_task", Post "/api/v2/tasks/complete", "Tasks/Complete"
+        [Paths(queue, steps), retry_with_key; Crosses as listed, enters(queue), steps(steps)];
+    FailTask => Task: "fail_task", Post "/api/v2/tasks/fail", "Tasks/Fail" [Path(queue), retry_with_key; Crosses];
+    CancelTask => Task: "cancel_task", Post "/api/v2/tasks/cancel", "Tasks/Cancel" [Path(queue); Crosses];
+    RetryTask => Task: "retry_task", Post "/api/v2/tasks/retry", "Tasks/Retry" [Path(queue); Crosses];
+    GetTask => Task: "get_task", Get "/api/v2/tasks/state", "Tasks/Get" [Path(queue); Crosses];
+    ListTasks => TaskPage: "list_tasks", Get "/api/v2/tasks", "Tasks/List" [Path(queue); Crosses];
+    ListQueues => TaskQueuePage: "list_queues", Get "/api/v2/queues", "Tasks/ListQueues"
+        [Below(path_prefix); FansOut as searches];
+    ShareQueue => TaskQueue: "share_queue", Post "/api/v2/queues/share", "Tasks/ShareQueue"
+        [Path(queue); Crosses, names(submitters, workers)];
+    ClearQueue => TaskQueue: "clear_queue", Post "/api/v2/queues/clear", "Tasks/ClearQueue" [Path(queue); Crosses];
 }
 
 /// The longest wait of [`NextTask`] and [`GetTask`], in milliseconds.

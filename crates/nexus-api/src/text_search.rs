@@ -11,11 +11,11 @@ use crate::operation::operations;
 
 operations! { "search":
     SearchPassages => SearchAnswer:
-        "search", Post "/api/v2/search", "Search/Find", reading [Below(path)];
+        "search", Post "/api/v2/search", "Search/Find", reading [Below(path); FansOut, globs(include), at(at)];
     GetSearchStatus => SearchStatus:
-        "search_status", Get "/api/v2/search/status", "Search/Status" [Below(path)];
+        "search_status", Get "/api/v2/search/status", "Search/Status" [Below(path); FansOut];
     ReadText => FileText:
-        "read_text", Get "/api/v2/text", "Search/Text" [Path(path)];
+        "read_text", Get "/api/v2/text", "Search/Text" [Path(path); Crosses, at(at)];
 }
 
 /// How a search matches passages.

@@ -13,9 +13,11 @@ use crate::json::{Acknowledged, Number};
 use crate::operation::operations;
 
 operations! { "history":
-    Undo => UndoReport: "undo", Post "/api/v2/undo", "Undo/Undo" [Below(path_prefix)];
-    Restore => UndoReport: "restore", Post "/api/v2/restore", "Undo/Restore" [Path(path)];
-    GetUndoJob => UndoJob: "undo_job", Get "/api/v2/undo/jobs/{id}", "Undo/GetJob" [Path(path)];
+    Undo => UndoReport: "undo", Post "/api/v2/undo", "Undo/Undo"
+        [Below(path_prefix); FansOut, entries(discard, paths), names(actor, sub_agents), durability(durability)];
+    Restore => UndoReport: "restore", Post "/api/v2/restore", "Undo/Restore"
+        [Path(path); FansOut, absolute(paths), at(at), durability(durability)];
+    GetUndoJob => UndoJob: "undo_job", Get "/api/v2/undo/jobs/{id}", "Undo/GetJob" [Path(path); Crosses as searches];
 }
 
 /// The fact on a `limit_exceeded` error which says that `allow_job` would lift the limit.
@@ -357,6 +359,14 @@ pub struct Restore {
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
+    /// Also restore the independent zones that are mounted below `path`, to a time or to a snapshot that
+    /// includes them. Subzones are always restored.
+    #[serde(default)]
+    pub cross_mounts: bool,
+    /// The mount points that stay although they have replaced a directory. Only the node sets this.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub kept_mounts: Vec<u64>,
 }
 
 /// Show the progress or result of a large undo or restore.

@@ -9,9 +9,9 @@ use crate::json::Rfc3339;
 use crate::operation::operations;
 
 operations! { "files":
-    ListUploads => UploadPage: "list_uploads", Get "/api/v2/uploads", "Uploads/List" [Zone];
+    ListUploads => UploadPage: "list_uploads", Get "/api/v2/uploads", "Uploads/List" [Zone; Stays];
     CancelUpload => UnfinishedUpload:
-        "cancel_upload", Post "/api/v2/uploads/{id}/cancel", "Uploads/Cancel", with_query [Zone];
+        "cancel_upload", Post "/api/v2/uploads/{id}/cancel", "Uploads/Cancel", with_query [Zone; Stays];
 }
 
 /// A resumable upload whose file has not been written yet.

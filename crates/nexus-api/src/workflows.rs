@@ -12,32 +12,32 @@ use crate::operation::operations;
 
 operations! { "workflows":
     ListWorkflows => Vec<Workflow>:
-        "list_workflows", Get "/api/v2/workflows", "Workflows/List" [Below(path)];
-    ListWorkflowTools => Vec<WorkflowTool>: "list_workflow_tools", Get "", "WorkflowTools/List" [Zone];
+        "list_workflows", Get "/api/v2/workflows", "Workflows/List" [Below(path); Follows];
+    ListWorkflowTools => Vec<WorkflowTool>: "list_workflow_tools", Get "", "WorkflowTools/List" [Zone; Stays];
     EnableWorkflow => Workflow:
-        "enable_workflow", Post "/api/v2/workflows/enable", "Workflows/Enable" [Path(path)];
+        "enable_workflow", Post "/api/v2/workflows/enable", "Workflows/Enable" [Path(path); Follows];
     DisableWorkflow => Workflow:
-        "disable_workflow", Post "/api/v2/workflows/disable", "Workflows/Disable" [Zone];
+        "disable_workflow", Post "/api/v2/workflows/disable", "Workflows/Disable" [Zone; Stays];
     AllowCommands => CommandDirectories:
-        "allow_commands", Post "/api/v2/workflows/commands", "Workflows/AllowCommands", for_admins [Zone];
+        "allow_commands", Post "/api/v2/workflows/commands", "Workflows/AllowCommands", for_admins [Zone; Stays];
     RunWorkflow => WorkflowRun:
-        "run_workflow", Post "/api/v2/workflows/runs", "Workflows/Run" [Zone];
+        "run_workflow", Post "/api/v2/workflows/runs", "Workflows/Run" [Zone; Stays];
     TestWorkflow => WorkflowRun:
-        "test_workflow", Post "/api/v2/workflows/test", "Workflows/Test", reading [Zone];
+        "test_workflow", Post "/api/v2/workflows/test", "Workflows/Test", reading [Zone; Stays];
     ListRuns => RunPage:
-        "list_workflow_runs", Get "/api/v2/workflows/runs", "Workflows/ListRuns" [Zone];
+        "list_workflow_runs", Get "/api/v2/workflows/runs", "Workflows/ListRuns" [Zone; Stays];
     GetRun => WorkflowRun:
-        "get_workflow_run", Get "/api/v2/workflows/runs/{id}", "Workflows/GetRun" [Zone];
+        "get_workflow_run", Get "/api/v2/workflows/runs/{id}", "Workflows/GetRun" [Zone; Stays];
     CancelRun => WorkflowRun:
-        "cancel_workflow_run", Post "/api/v2/workflows/cancel", "Workflows/Cancel" [Zone];
+        "cancel_workflow_run", Post "/api/v2/workflows/cancel", "Workflows/Cancel" [Zone; Stays];
     RetryRun => WorkflowRun:
-        "retry_workflow_run", Post "/api/v2/workflows/retry", "Workflows/Retry" [Zone];
+        "retry_workflow_run", Post "/api/v2/workflows/retry", "Workflows/Retry" [Zone; Stays];
     DeleteRun => WorkflowRun:
-        "delete_workflow_run", Delete "/api/v2/workflows/runs/{id}", "Workflows/DeleteRun" [Zone];
+        "delete_workflow_run", Delete "/api/v2/workflows/runs/{id}", "Workflows/DeleteRun" [Zone; Stays];
     ListApprovals => ApprovalPage:
-        "list_approvals", Get "/api/v2/workflows/approvals", "Workflows/ListApprovals" [Zone];
+        "list_approvals", Get "/api/v2/workflows/approvals", "Workflows/ListApprovals" [Zone; Stays];
     DecideApproval => Approval:
-        "decide_approval", Post "/api/v2/workflows/approvals/decide", "Workflows/DecideApproval" [Zone];
+        "decide_approval", Post "/api/v2/workflows/approvals/decide", "Workflows/DecideApproval" [Zone; Stays];
 }
 
 /// The maximum size of a POST to a trigger URL. GitHub sends at most 25 MB.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Durability, Error, Revision, Timestamp};
@@ -10,20 +11,54 @@ use serde::{Deserialize, Serialize};
 use serde_with::{serde_as, skip_serializing_none};
 
 use crate::changes::Changed;
+use crate::crossing::{Outward, Parts, Rewriter};
 use crate::json::{Acknowledged, Number, Rfc3339};
 use crate::operation::operations;
 
 operations! { "workspaces":
     RegisterWorkspace => Workspace:
-        "register_workspace", Post "/api/v2/workspaces", "Workspaces/Register" [Path(path)];
+        "register_workspace", Post "/api/v2/workspaces", "Workspaces/Register" [Path(path); Crosses];
     UnregisterWorkspace => Workspace:
-        "unregister_workspace", Post "/api/v2/workspaces/unregister", "Workspaces/Unregister" [Path(path)];
-    GetWorkspace => Workspace: "get_workspace", Get "/api/v2/workspaces/info", "Workspaces/Get" [Path(path)];
-    ListWorkspaces => WorkspacePage: "list_workspaces", Get "/api/v2/workspaces", "Workspaces/List" [Zone];
-    MakeFork => Changed: "fork", Post "/api/v2/forks", "Workspaces/Fork" [Paths(from, to)];
-    ListForks => ForkPage: "list_forks", Get "/api/v2/forks", "Workspaces/ListForks" [Zone];
-    Merge => MergeReport: "merge", Post "/api/v2/merge", "Workspaces/Merge" [Paths(fork, into)];
-    MergeTexts => MergedText: "merge_texts", Post "/api/v2/merge/texts", "Files/MergeTexts", reading [Zone];
+        "unregister_workspace", Post "/api/v2/workspaces/unregister", "Workspaces/Unregister" [Path(path); Crosses];
+    GetWorkspace => Workspace: "get_workspace", Get "/api/v2/workspaces/info", "Workspaces/Get" [Path(path); Crosses];
+    ListWorkspaces => WorkspacePage: "list_workspaces", Get "/api/v2/workspaces", "Workspaces/List" [Zone; FansOut];
+    MakeFork => Changed: "fork", Post "/api/v2/forks", "Workspaces/Fork"
+        [Paths(from, to); FansOut as listed, enters(from), entries(to), durability(durability)];
+    ListForks => ForkPage: "list_forks", Get "/api/v2/forks", "Workspaces/ListForks" [Zone; FansOut, enters(of)];
+    Merge => MergeReport: "merge", Post "/api/v2/merge", "Workspaces/Merge"
+        [Paths(fork, into); FansOut by parts_of_merge];
+    MergeTexts => MergedText: "merge_texts", Post "/api/v2/merge/texts", "Files/MergeTexts", reading [Zone; Stays];
+}
+
+fn parts_of_merge(merge: &mut Merge) -> Parts<'_> {
+    let parts = Parts::default().durability(&mut merge.durability);
+    let parts = parts.enters(&mut merge.fork).enters(&mut merge.into);
+    let resolutions = merge.resolutions.iter_mut();
+    resolutions.fold(parts, |parts, it| parts.entries(&mut it.path))
+}
+
+crate::outward! {
+    Workspace { path path, name created_by }
+    Fork { path path, inside origin_path, name created_by }
+    MergeReport { path fork, path into, part changes, part conflicts, path backups }
+    MergeChange { path path, path old_path }
+    MergeConflict { path path }
+}
+
+impl Outward for WorkspacePage {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<(), Error> {
+        self.workspaces
+            .retain(|it| crate::path::is_within(&it.path, mapping.inner()));
+        self.workspaces.outward(mapping)
+    }
+}
+
+impl Outward for ForkPage {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<(), Error> {
+        self.forks
+            .retain(|it| crate::path::is_within(&it.path, mapping.inner()));
+        self.forks.outward(mapping)
+    }
 }
 
 /// A directory that is registered as a workspace.

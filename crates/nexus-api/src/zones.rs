@@ -12,15 +12,15 @@ use crate::operation::operations;
 
 operations! { "zones":
     CreateZone => NewKey:
-        "create_zone", Post "/api/v2/zones", "Zones/Create", for_admins [Zone];
+        "create_zone", Post "/api/v2/zones", "Zones/Create", for_admins [Zone; Stays];
     ListZones => Vec<ZoneInfo>:
-        "list_zones", Get "/api/v2/zones", "Zones/List", for_admins [Zone];
+        "list_zones", Get "/api/v2/zones", "Zones/List", for_admins [Zone; Stays];
     DescribeZone => ZoneInfo:
-        "describe_zone", Get "/api/v2/zones/{name}", "Zones/Describe", for_admins [Zone];
+        "describe_zone", Get "/api/v2/zones/{name}", "Zones/Describe", for_admins [Zone; Stays];
     UpdateZone => ZoneInfo:
-        "update_zone", Patch "/api/v2/zones/{name}", "Zones/Update", for_admins [Zone];
+        "update_zone", Patch "/api/v2/zones/{name}", "Zones/Update", for_admins [Zone; Stays];
     DestroyZone => ZoneInfo:
-        "destroy_zone", Delete "/api/v2/zones/{name}", "Zones/Destroy", for_admins [Zone];
+        "destroy_zone", Delete "/api/v2/zones/{name}", "Zones/Destroy", for_admins [Zone; Stays];
 }
 
 /// The limits on a zone's size and request rate. An omitted field means no limit.

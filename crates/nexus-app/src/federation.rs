@@ -9,7 +9,7 @@ use nexus_api::{CreateZone, DestroyZone, NewKey, ROOT_ZONE, ask};
 use nexus_client::Client;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_federation::mechanisms::Mechanisms;
-use nexus_federation::{Located, Node, Site, WeakSite};
+use nexus_federation::{Feature, Located, Node, Site, WeakSite};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -234,9 +234,9 @@ impl Node for Neighbours {
             .is_ok_and(|it| it.is_lost(zone))
     }
 
-    async fn has_older_member(&self) -> bool {
+    async fn has_older_member(&self, feature: Feature) -> bool {
         match &self.zone.services.member {
-            Some(member) => member.has_older_member().await,
+            Some(member) => member.has_older_member(feature).await,
             None => false,
         }
     }
@@ -253,8 +253,17 @@ impl Node for Neighbours {
         live.map(|zone| zone.name.clone()).collect()
     }
 
-    async fn create_zone(&self, name: &str) -> Result<NewKey> {
+    fn zone_description(&self, name: &str) -> Option<String> {
+        let all = self.zone.zones().ok()?.1.entries().all();
+        let zone = all
+            .iter()
+            .find(|zone| zone.name == name && !zone.destroyed)?;
+        Some(zone.description.clone())
+    }
+
+    async fn create_zone(&self, name: &str, description: Option<String>) -> Result<NewKey> {
         let request = ask!(CreateZone {
+            description,
             name: name.to_owned()
         });
         self.zone.create_zone(&Context::system(), request).await
@@ -297,6 +306,18 @@ impl Node for Neighbours {
 
     fn mechanisms(&self) -> Mechanisms {
         self.zone.services.mechanisms.clone()
+    }
+
+    fn inheritable_rules(&self) -> Vec<Arc<dyn nexus_federation::InheritableRules>> {
+        vec![Arc::new(crate::hooks::ZoneHooks(self.zone.downgrade()))]
+    }
+
+    async fn answer_hooks(
+        &self,
+        from: nexus_federation::HookSender,
+        message: serde_json::Value,
+    ) -> Result<serde_json::Value> {
+        crate::hooks::answer(&self.zone, from, message).await
     }
 
     fn has_shared_stores(&self) -> bool {

@@ -19,6 +19,7 @@ pub mod encoded;
 mod errors;
 mod federation;
 mod handles;
+mod hooks;
 mod jobs;
 mod local;
 mod logins;

@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nexus_api::run_forks;
+use nexus_api::{Remove, StatPath, ZONE_MOUNT, ask, run_forks};
+use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{Bearer, Code, NewSandbox, Ran, SandboxInfo};
-use nexus_fs::{At, RemoveOptions};
+use nexus_fs::RemoveOptions;
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::{Context, Principal, Rights};
 use parking_lot::Mutex;
@@ -95,10 +96,11 @@ impl Sandboxes {
         bearer: Bearer,
         settings: NewSandbox,
     ) -> Result<Arc<Sandbox>> {
-        let files = shared.files(context.clone());
+        let tree = ZoneClient::new(shared.dispatcher(), context.clone());
+        let path = settings.directory.clone();
         // Check the directory here to get a specific error kind, which a failing child process
         // cannot provide.
-        if !files.stat(&settings.directory, At::Latest).await?.is_dir() {
+        if !tree.call(ask!(StatPath { path })).await?.is_dir() {
             let message =
                 "a sandbox works in a fork of a directory, so template_id must name a directory";
             return Err(Error::wrong_type(message).with("path", settings.directory));
@@ -113,7 +115,8 @@ impl Sandboxes {
             let unless_made = sandbox.ending.clone().drop_guard();
             this.runner.begin(&sandbox, &bearer).await?;
             let [beside, inside] = sandbox.fork_places();
-            let is_beside = files.lstat(&beside, At::Latest).await.is_ok();
+            let (path, no_follow) = (beside.clone(), true);
+            let is_beside = tree.call(ask!(StatPath { path, no_follow })).await.is_ok();
             sandbox.state.lock().fork = Some(if is_beside { beside } else { inside });
             sandbox.touch(shared.app.clock.now());
             unless_made.disarm();
@@ -267,14 +270,29 @@ impl Sandbox {
             ..Principal::system()
         }));
         context.on_behalf_of = Some(self.owner.actor().into());
-        let files = shared.files(context);
+        let files = shared.files(context.clone());
         let options = RemoveOptions {
             recursive: true,
             ..RemoveOptions::default()
         };
         let known = self.state().fork;
         for place in known.map_or_else(|| self.fork_places().to_vec(), |fork| vec![fork]) {
-            match files.remove(&place, options).await {
+            let mut removed = files.remove(&place, options).await.map(drop);
+            if removed
+                .as_ref()
+                .is_err_and(|it| it.fact(ZONE_MOUNT).is_some())
+            {
+                // The system has no role beyond a border.
+                for who in [context.clone(), Context::new(Arc::clone(&self.owner))] {
+                    let (path, recursive) = (place.clone(), true);
+                    let tree = ZoneClient::new(shared.dispatcher(), who);
+                    removed = tree.call(ask!(Remove { path, recursive })).await.map(drop);
+                    if removed.is_ok() {
+                        break;
+                    }
+                }
+            }
+            match removed {
                 Err(error) if error.kind() != Kind::NotFound => return Err(error),
                 _ => {}
             }

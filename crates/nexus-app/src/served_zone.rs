@@ -97,11 +97,23 @@ impl ServedZone {
         token: &str,
         password: Option<String>,
     ) -> Result<(String, ZoneClient)> {
-        let (path, reader) = self.services.links()?.follow(token, password).await?;
+        let (links, tree) = (self.services.links()?, self.linked_tree());
+        let (path, reader) = match &tree {
+            Some(tree) => links.follow_in(tree, token, password).await?,
+            None => links.follow(token, password).await?,
+        };
         self.app.keys.admit(&reader.principal)?;
         self.admit()?;
-        let stored = Arc::new(Local::of_served(self.clone()));
+        let stored: Arc<dyn Dispatcher> = match tree {
+            Some(tree) => Arc::new(tree),
+            None => Arc::new(Local::of_served(self.clone())),
+        };
         Ok((path, ZoneClient::new(stored, reader)))
+    }
+
+    /// Returns the tree that public links show, if the zone has mounts.
+    pub(crate) fn linked_tree(&self) -> Option<nexus_federation::LinkedTree> {
+        self.site().ok()?.linked_tree()
     }
 
     /// Returns the metrics of this zone and of the node, for `/metrics`.
@@ -211,6 +223,11 @@ impl ServedZone {
 
     /// Starts replication between sites, jobs, workflows, webhooks and exporters.
     pub(crate) fn start_automation(&self) {
+        if let Some(automation) = &self.services.automation {
+            automation
+                .hooks
+                .connect(Box::new(crate::hooks::ZoneHooks(self.downgrade())));
+        }
         self.start_resolving_parts();
         if let Ok(site) = self.site() {
             site.attach_mechanisms();
@@ -224,6 +241,8 @@ impl ServedZone {
         }
         if let Some(automation) = &self.services.automation {
             let zone = self.downgrade();
+            let tree = self.downgrade();
+            automation.cross_mounts_with(Arc::new(move || Some(tree.upgrade()?.dispatcher())));
             automation.start(Some(Arc::new(ForWorkflows(move || zone.upgrade()))));
         }
     }

@@ -289,6 +289,10 @@ impl Zones {
             self.list.permit_life_cycle(&who).await?;
             let host = &self.open.host;
             host.check_room()?;
+            // Without federation, a zone's users have no roles elsewhere.
+            if let Ok(site) = root.site() {
+                site.prepare_zone_name(&request.name).await?;
+            }
             let zone = self
                 .list
                 .begin(&who, request, host.bucket(), host.is_replicated())

@@ -2,8 +2,8 @@
 //! helpers for reading and writing their stored state.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +19,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::sandbox_forks::Refusals;
+
+/// Returns the zone's dispatcher while the zone is open. A strong reference would form a cycle.
+pub(crate) type Tree = dyn Fn() -> Option<Arc<dyn nexus_dispatch::Dispatcher>> + Send + Sync;
 
 /// How often a task that waits for a wall-clock time checks the clock, which may be adjusted while
 /// the task sleeps.
@@ -47,6 +50,8 @@ pub struct Dependencies {
     /// The counters behind the automation metrics.
     pub counts: Arc<Counts>,
     pub(crate) refusals: Arc<Refusals>,
+    /// Set only in each zone's own copy.
+    pub(crate) tree: OnceLock<Arc<Tree>>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 }
@@ -67,6 +72,7 @@ impl Dependencies {
             model: None,
             counts: Arc::default(),
             refusals: Arc::default(),
+            tree: OnceLock::new(),
             clock,
             entropy,
         }

@@ -68,3 +68,8 @@ pub(crate) fn cloud_event(
         "data": data,
     })
 }
+
+/// Returns whether a commit replaced a directory with its zone, which changes no file.
+pub(crate) fn is_split(record: &Record) -> bool {
+    record.operation.as_deref() == Some(Record::SPLIT)
+}

@@ -15,9 +15,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::context::{ZoneContext, encode, read_entry};
+use crate::mounts;
 use crate::position::Position;
 use crate::sealing::open_register;
-use crate::subscription::{Events, Status, SubscriptionSpec, Tasks, taken};
+use crate::subscription::{After, Events, Status, SubscriptionSpec, Tasks, is_refusal, taken};
 
 const EXPORTERS_MAX: usize = 16;
 /// The maximum number of messages in one published batch.
@@ -91,7 +92,7 @@ impl Exporters {
     pub async fn create(&self, files: &Session, ask: CreateExporter) -> Result<Subscription> {
         files.check_administers().await?;
         check_label(Exporter::NOUN, &ask.name)?;
-        let subscribed = SubscriptionSpec {
+        let mut subscribed = SubscriptionSpec {
             id: self.context.random_id(),
             url: ask.url.trim().to_owned(),
             paths: ask.paths,
@@ -99,9 +100,12 @@ impl Exporters {
             actor: ask.actor,
             owner: self.context.owner(files)?,
             since: ask.after.unwrap_or(files.revision().await?).0,
+            borders: Vec::new(),
         };
         subscribed.check(files).await?;
         connect(&self.context, &subscribed.url).await?;
+        subscribed.begin(&self.context, files, ask.after).await?;
+        let id = subscribed.id.clone();
         let mut exporter = Exporter {
             of: subscribed,
             login: None,
@@ -114,7 +118,11 @@ impl Exporters {
             )),
             _ => Ok(exporter),
         };
-        let exporter = self.all.put(files.context(), &ask.name, new).await?;
+        let exporter = self.all.put(files.context(), &ask.name, new).await;
+        if exporter.as_ref().is_err_and(is_refusal) {
+            mounts::forget(&self.context, &id).await?;
+        }
+        let exporter = exporter?;
         self.follow(&ask.name, Arc::clone(&exporter));
         Ok(exporter.of.to_api(&ask.name, Status::default()))
     }
@@ -137,6 +145,7 @@ impl Exporters {
         let (exporter, status) = (self.all.find(name)?, self.tasks.status(name));
         self.all.remove(files.context(), name).await?;
         self.tasks.stop(name).await;
+        mounts::forget(&self.context, &exporter.of.id).await?;
         let mut edits = ProgressEdits::default();
         edits.remove(&exporter.entry());
         self.context
@@ -193,30 +202,35 @@ async fn export(
     let topic = connect(context, url.as_ref().unwrap_or(&of.url)).await?;
     let mut events = Events::open(context, of, stored, status).await?;
     let mut most = MESSAGES_AT_FIRST;
+    let mut position = stored;
     loop {
-        let (position, has_sent) = match events.fill(Duration::from_secs(5)).await? {
-            Some(idle) => (idle, false),
-            None => {
-                let next: Vec<_> = events
-                    .unsent
-                    .drain(..events.unsent.len().min(most))
-                    .collect();
-                let message = |(_, event): &(_, serde_json::Value)| Message {
-                    id: format!("{}-{}", of.id, event["id"].as_str().unwrap_or_default()),
-                    body: encode(event),
-                };
-                topic.publish(next.iter().map(message).collect()).await?;
-                most = MESSAGES_MAX.min(2 * most);
-                (next.last().map_or(stored, |(after, _)| *after), true)
+        position = events
+            .fill(Duration::from_secs(5))
+            .await?
+            .unwrap_or(position);
+        let (mut edits, mut messages) = (ProgressEdits::default(), Vec::new());
+        let taken = events.unsent.len().min(most);
+        for (after, event) in events.unsent.drain(..taken) {
+            match after {
+                After::Own(after) => position = after,
+                After::Mounted(mark) => mark.stage(&mut edits),
             }
-        };
-        if has_sent || position.is_far_from(stored) {
-            let mut edits = ProgressEdits::default();
+            messages.extend(event.map(|event| Message {
+                id: format!("{}-{}", of.id, event["id"].as_str().unwrap_or_default()),
+                body: encode(&event),
+            }));
+        }
+        if !messages.is_empty() {
+            topic.publish(messages).await?;
+            most = MESSAGES_MAX.min(2 * most);
+        }
+        if taken > 0 || position.is_far_from(stored) {
             edits.put(&exporter.entry(), encode(&position));
             journal.commit(edits, Durability::Relaxed).await?;
             stored = position;
         }
         let mut status = status.lock();
+        status.of_mounts = events.mounted.problem();
         (status.revision, status.problem) = (Some(position.revision()), None);
     }
 }

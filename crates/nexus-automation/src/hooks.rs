@@ -1,7 +1,7 @@
 //! Registration of hooks, which are handlers that are called before or after file operations. This
 //! module adds, lists and removes hooks; [`table`] calls them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use nexus_api::{AddHook, HookFailure, HookTime};
@@ -20,10 +20,14 @@ use crate::signing::Secret;
 use crate::subscription::taken;
 
 mod endpoint;
+mod inherited;
+mod plugin_files;
 mod plugins;
 mod table;
 
 use endpoint::Endpoint;
+pub use inherited::HookRelay;
+use inherited::{InheritedHooks, Relay};
 use plugins::Installed;
 use table::{Hook, Table, Target};
 
@@ -31,7 +35,7 @@ const HOOKS_MAX: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Specifies when a hook is called, and its order, timeout and failure policy.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Rule {
     when: HookTime,
     actions: Vec<String>,
@@ -45,6 +49,13 @@ struct Rule {
 struct HookRegistration {
     rule: Rule,
     endpoint: Endpoint,
+    /// The mounted directory through which the hook was added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    entrance: Option<u64>,
+}
+
+fn entrance_of(files: &Session) -> Option<u64> {
+    files.context().principal.guest().map(|it| it.directory)
 }
 
 impl Registered for HookRegistration {
@@ -61,6 +72,8 @@ pub struct Hooks {
     context: Arc<ZoneContext>,
     added: Register<HookRegistration>,
     installed: Register<Installed>,
+    inherited: Register<InheritedHooks>,
+    relay: Relay,
     plugins: Mutex<plugins::Loaded>,
     table: Arc<Table>,
     after_task: Mutex<Option<AbortOnDropHandle<()>>>,
@@ -79,6 +92,8 @@ impl Hooks {
             })
             .await?,
             installed: Register::open(&*settings).await?,
+            inherited: Register::open(&*settings).await?,
+            relay: Relay(Arc::new(OnceLock::new())),
             plugins: Mutex::default(),
             table,
             after_task: Mutex::new(Some(AbortOnDropHandle::new(tokio::spawn(after_task)))),
@@ -87,6 +102,7 @@ impl Hooks {
         for (name, added) in hooks.added.all().iter() {
             hooks.table.replace(name, vec![hooks.hook(name, added)?]);
         }
+        hooks.load_inherited()?;
         hooks.load_plugins().await?;
         context.zone.intercept(hooks.table.clone())?;
         Ok(hooks)
@@ -103,9 +119,13 @@ impl Hooks {
             .await?
             .all();
         let installed = Register::<Installed>::open(&*zone.settings()).await?.all();
+        let inherited = Register::<InheritedHooks>::open(&*zone.settings())
+            .await?
+            .all();
         let mut rules = added
             .values()
             .map(|one| &one.rule)
+            .chain(inherited.values().flat_map(|all| all.rules()))
             .chain(installed.values().flat_map(|one| &one.rules));
         match rules.any(|rule| rule.actions.iter().any(|action| action == table::READ)) {
             true => Err(Error::unsupported(
@@ -133,6 +153,13 @@ impl Hooks {
     pub async fn add(&self, files: &Session, ask: AddHook) -> Result<nexus_api::Hook> {
         files.check_administers().await?;
         check_label(HookRegistration::NOUN, &ask.name)?;
+        let entrance = entrance_of(files);
+        let is_absolute = |glob: &String| glob.starts_with('/');
+        if entrance.is_some() && (ask.paths.is_empty() || !ask.paths.iter().all(is_absolute)) {
+            return Err(Error::invalid(
+                "a hook that is added through a mount must stay below it; give it absolute paths",
+            ));
+        }
         let secret = ask.url.as_ref().map(|_| Secret::new(&self.context));
         let endpoint = match (ask.url.zip(secret.as_ref()), ask.program) {
             (Some((url, secret)), None) => Endpoint::Address {
@@ -155,7 +182,11 @@ impl Hooks {
             timeout: ask.timeout_ms.map_or(TIMEOUT, Duration::from_millis),
             on_failure: ask.on_failure,
         };
-        let added = HookRegistration { rule, endpoint };
+        let added = HookRegistration {
+            rule,
+            endpoint,
+            entrance,
+        };
         let hook = self.hook(&ask.name, &added)?;
         let new = || match self.added.all() {
             all if all.contains_key(&ask.name) => Err(taken(HookRegistration::NOUN, &ask.name)),
@@ -173,16 +204,33 @@ impl Hooks {
         })
     }
 
+    /// Through a mount, only the hooks that were added that way can be seen and removed.
+    fn is_visible(&self, files: &Session, name: &str) -> bool {
+        let entrance = entrance_of(files);
+        entrance.is_none()
+            || self
+                .added
+                .get(name)
+                .is_some_and(|it| it.entrance == entrance)
+    }
+
     /// Lists all hooks, including those of plugins, in the order in which they are called.
     pub async fn list(&self, files: &Session) -> Result<Vec<nexus_api::Hook>> {
         files.check_administers().await?;
-        Ok(self.table.all().iter().map(|hook| hook.to_api()).collect())
+        let mut hooks: Vec<_> = self.table.all().iter().map(|hook| hook.to_api()).collect();
+        hooks.retain(|hook| self.is_visible(files, &hook.name));
+        Ok(hooks)
     }
 
     /// Removes a hook.
     pub async fn remove(&self, files: &Session, name: &str) -> Result<nexus_api::Hook> {
         files.check_administers().await?;
         let _alone = self.changing.lock().await;
+        if !self.is_visible(files, name) {
+            return Err(Error::not_found(
+                "there is no such hook; see `nexus hooks list`",
+            ));
+        }
         let hook = self.hook(name, &*self.added.find(name)?)?;
         self.added.remove(files.context(), name).await?;
         self.table.replace(name, Vec::new());

@@ -13,19 +13,24 @@
 
 use std::sync::Arc;
 
+use nexus_dispatch::requests::{Finding, Inspect};
+use nexus_fs::{At, Session};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 
+mod answers;
 mod causes;
 mod context;
 mod event;
 mod exporters;
 mod hooks;
+mod mounts;
 mod position;
 mod sandbox_forks;
 mod sealing;
 mod signing;
 mod subscription;
+mod tree;
 mod webhooks;
 mod workflows;
 mod yaml;
@@ -34,6 +39,8 @@ pub use context::{Counts, Dependencies, ZoneContext};
 #[doc(hidden)]
 pub use context::{Dependencies as Means, ZoneContext as Ground};
 pub use exporters::Exporters;
+#[doc(hidden)]
+pub use hooks::HookRelay;
 pub use hooks::Hooks;
 pub use nexus_api::WorkflowTool;
 pub use webhooks::Webhooks;
@@ -68,6 +75,24 @@ impl Automation {
             exporters: Exporters::open(&context).await?,
             hooks: Hooks::open(&context).await?,
         })
+    }
+
+    /// Lets automation cross zone mounts. `tree` returns the zone's dispatcher while the zone is open.
+    /// Call this before [`start`](Self::start).
+    #[doc(hidden)]
+    pub fn cross_mounts_with(&self, tree: Arc<context::Tree>) {
+        self.workflows.context.means.tree.get_or_init(|| tree);
+    }
+
+    /// Answers the automation of a zone that mounts this one.
+    #[doc(hidden)]
+    pub async fn inspect(&self, files: &Session, ask: Inspect) -> Result<Finding> {
+        let (at, question) = (At::try_from(&ask.at)?, tree::parsed(ask.question)?);
+        let found = self
+            .workflows
+            .context
+            .answer(files, &ask.path, at, question);
+        found.await.map(Finding)
     }
 
     /// Starts workflows, webhooks and exporters, which resume from their stored progress. If

@@ -1,7 +1,7 @@
 //! Stored positions in the change feed, and how reading resumes from them.
 
 use nexus_fs::{Feed, FeedPosition, FeedQuery, Session};
-use nexus_kernel::{Kind, Result, Revision};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use serde::{Deserialize, Serialize};
 
 /// When there is nothing to send, the position is still stored after this many commits.
@@ -52,15 +52,21 @@ pub(crate) async fn open_feed(
         Err(error) if error.kind() == Kind::NotFound => error,
         opened => return Ok((opened?, None)),
     };
+    let (oldest, gap) = gap_before(gone)?;
+    query.start = oldest.into();
+    Ok((files.feed(query).await?, Some(gap)))
+}
+
+/// Returns the oldest readable revision and a description of the gap, if that is what the error is about.
+pub(crate) fn gap_before(gone: Error) -> Result<(Revision, String)> {
     let oldest = gone
         .fact("oldest_readable")
         .and_then(|oldest| oldest.parse().ok());
     let oldest = Revision(oldest.ok_or(gone)?);
-    query.start = oldest.into();
     let gap = format!(
         "history up to revision {oldest} was garbage-collected before it was processed; \
          some changes may have been missed"
     );
     tracing::warn!(gap, "automation has fallen behind");
-    Ok((files.feed(query).await?, Some(gap)))
+    Ok((oldest, gap))
 }

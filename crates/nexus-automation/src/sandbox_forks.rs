@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use nexus_api::run_forks::sandbox_of;
 use parking_lot::Mutex;
 
 /// The number of forks whose rejections are remembered. It exceeds the number of sandboxes that can
@@ -11,7 +12,7 @@ const REFUSALS_MAX: usize = 256;
 
 /// Returns the root of the sandbox fork that contains `path`, which may be `path` itself.
 pub(crate) fn fork_of(path: &str) -> Option<&str> {
-    nexus_api::run_forks::sandbox_of(path).map(|(fork, _)| fork)
+    sandbox_of(path).map(|(fork, _)| fork)
 }
 
 /// The first hook rejection in each of the most recent forks that had one. A shell does not report
@@ -22,19 +23,21 @@ pub(crate) struct Refusals(Mutex<VecDeque<(String, String)>>);
 
 impl Refusals {
     pub(crate) fn note(&self, path: &str, why: impl FnOnce() -> String) {
-        let Some(fork) = fork_of(path).filter(|fork| self.of(fork).is_none()) else {
+        // A mounted zone has another path for the fork, but the same id.
+        let Some((_, id)) = sandbox_of(path).filter(|_| self.of(path).is_none()) else {
             return;
         };
         let mut all = self.0.lock();
         all.truncate(REFUSALS_MAX - 1);
-        all.push_front((fork.to_owned(), why()));
+        all.push_front((id.to_owned(), why()));
     }
 
     pub(crate) fn of(&self, fork: &str) -> Option<String> {
+        let (_, id) = sandbox_of(fork)?;
         self.0
             .lock()
             .iter()
-            .find(|(own, _)| own == fork)
+            .find(|(own, _)| own == id)
             .map(|(_, why)| why.clone())
     }
 }

@@ -6,8 +6,9 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_fs::{Feed, FeedPosition, FeedQuery, FeedStart, Session};
-use nexus_kernel::{Error, Result, Revision};
+use async_trait::async_trait;
+use nexus_fs::{ChangeKind, Feed, FeedPosition, FeedQuery, FeedStart, Record, Session};
+use nexus_kernel::{Error, Outcome, Result, Revision};
 use nexus_service_api::helpers::Backoff;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{Owner, ZoneContext};
+use crate::mounts::{self, Mark, Marked, MountFeeds, Reading, Scope, Subscriber};
 use crate::position::{Position, open_feed};
+use crate::tree::Author;
 use crate::workflows::causes_of;
 use crate::{causes, event};
 
@@ -39,6 +42,9 @@ pub(crate) struct SubscriptionSpec {
     pub owner: Owner,
     /// The revision after which the subscription started.
     pub since: u64,
+    /// The borders that its paths named when it was created. It crosses no others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub borders: Vec<String>,
 }
 
 impl SubscriptionSpec {
@@ -48,6 +54,22 @@ impl SubscriptionSpec {
             .feed(self.query(Revision(self.since).into())?)
             .await
             .map(drop)
+    }
+
+    /// Stores where the subscription starts in the mounted zones.
+    pub(crate) async fn begin(
+        &mut self,
+        context: &ZoneContext,
+        files: &Session,
+        after: Option<Revision>,
+    ) -> Result<()> {
+        let scope = Scope::of(&self.paths)?;
+        self.borders = scope.named(context, files).await?;
+        mounts::begin(context, files, &self.id, scope, None).await?;
+        match after {
+            Some(after) => mounts::rewind(context, &self.id, after).await,
+            None => Ok(()),
+        }
     }
 
     fn query(&self, after: FeedPosition) -> Result<FeedQuery> {
@@ -78,10 +100,47 @@ impl SubscriptionSpec {
             owner: self.owner.actor.clone(),
             revision: status.revision.unwrap_or(Revision(self.since)),
             retrying: status.retrying as u64,
-            problem: status.problem.or(status.gap),
+            problem: status.problem.or(status.of_mounts).or(status.gap),
             secret: None,
         }
     }
+}
+
+/// The filters of a subscription, for the changes in mounted zones.
+struct Selection {
+    scope: Scope,
+    kinds: Vec<ChangeKind>,
+    actor: Option<String>,
+}
+
+#[async_trait]
+impl Subscriber for Selection {
+    async fn read(&self, reading: &mut Reading, record: &Record) -> Result<()> {
+        if self.actor.as_ref().is_some_and(|it| *it != record.actor) {
+            return Ok(());
+        }
+        let causes = causes::of_mounted(reading, record).await?;
+        let causes = causes::seen_by(reading.context(), &reading.files, causes).await;
+        for change in &record.changes {
+            let is_wanted = self.kinds.is_empty() || self.kinds.contains(&change.kind);
+            if !is_wanted || !self.scope.selects(change) || reading.has_passed(record, change) {
+                continue;
+            }
+            let mut event = event::cloud_event(&reading.context().name, record, change, &causes);
+            // Each zone counts its own revisions.
+            let id = event["id"].as_str().unwrap_or_default();
+            event["id"] = format!("{id}-{}", reading.mount.id()).into();
+            event["data"]["mount"] = reading.mount.path.as_str().into();
+            reading.emit(record, change, None, vec![event]).await?;
+        }
+        Ok(())
+    }
+}
+
+/// A position in the feed of the subscription's own zone, or of a mounted one.
+pub(crate) enum After {
+    Own(Position),
+    Mounted(Mark),
 }
 
 /// Reads the changes that a subscription selects and converts them to CloudEvents.
@@ -91,8 +150,10 @@ pub(crate) struct Events {
     /// A `Session` with the permissions of the subscription's owner.
     files: Session,
     feed: Feed,
-    /// The events that have been read but not sent, each with the feed position that follows it.
-    pub unsent: VecDeque<(Position, Value)>,
+    pub mounted: MountFeeds,
+    /// The events that have been read but not sent, each with the feed position that follows it. A
+    /// position without an event only has to be stored.
+    pub unsent: VecDeque<(After, Option<Value>)>,
 }
 
 impl Events {
@@ -107,12 +168,27 @@ impl Events {
         if gap.is_some() {
             status.lock().gap = gap;
         }
+        let scope = Scope::of(&of.paths)?.crossing_only(of.borders.clone());
+        let selection = Arc::new(Selection {
+            scope: scope.clone(),
+            kinds: event::kinds(&of.kinds)?,
+            actor: of.actor.clone(),
+        });
         Ok(Self {
+            mounted: MountFeeds::open(context, (&of.id, &of.owner), scope, selection),
             context: Arc::clone(context),
             files,
             feed,
             unsent: VecDeque::new(),
         })
+    }
+
+    fn queue_mounted(&mut self, first: Marked) {
+        let queued = &mut self.mounted.events;
+        let others = (0..queued.len()).map_while(|_| queued.try_recv().ok());
+        for (mark, mut events) in std::iter::once(first).chain(others) {
+            self.unsent.push_back((After::Mounted(mark), events.pop()));
+        }
     }
 
     /// Refills `unsent` if it is empty, waiting up to `wait` for changes. If none arrive, returns
@@ -121,17 +197,33 @@ impl Events {
         if !self.unsent.is_empty() {
             return Ok(None);
         }
-        let Some(batch) = self.feed.next_within(wait).await? else {
-            return Ok(Some(self.feed.position().into()));
+        let batch = tokio::select! {
+            batch = self.feed.next_within(wait) => batch?,
+            Some(first) = self.mounted.events.recv() => {
+                self.queue_mounted(first);
+                // A busy mount would otherwise interrupt every read of this zone's log.
+                self.feed.next_within(Duration::ZERO).await?
+            }
+        };
+        let Some(batch) = batch else {
+            return Ok(self.unsent.is_empty().then(|| self.feed.position().into()));
         };
         for record in batch.records() {
-            let causes = causes_of(&self.context.zone.journal(), record).await?;
-            let causes = causes::seen_by(&self.files, causes).await;
+            if event::is_split(record) {
+                continue;
+            }
+            let causes = causes_of(&self.context.zone.journal(), &Author::of(record)).await?;
+            let causes = causes::seen_by(&self.context, &self.files, causes).await;
             for change in &record.changes {
                 let after = FeedPosition::within(record.revision, change.sequence);
                 self.unsent.push_back((
-                    after.into(),
-                    event::cloud_event(&self.context.name, record, change, &causes),
+                    After::Own(after.into()),
+                    Some(event::cloud_event(
+                        &self.context.name,
+                        record,
+                        change,
+                        &causes,
+                    )),
                 ));
             }
         }
@@ -147,6 +239,7 @@ pub(crate) struct Status {
     pub problem: Option<String>,
     /// A description of the history that the subscription missed, if any.
     gap: Option<String>,
+    pub of_mounts: Option<String>,
 }
 
 /// The background tasks of subscriptions, by name.
@@ -231,6 +324,10 @@ impl Task {
             drop(self.handle.await);
         }
     }
+}
+
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    error.outcome() == Outcome::NotApplied
 }
 
 pub(crate) fn taken(noun: &'static str, name: &str) -> Error {

@@ -16,9 +16,10 @@ use nexus_services::vault::StoredSecret;
 use serde::{Deserialize, Serialize};
 
 use crate::context::{ZoneContext, administers, check_may_change, later, page_size};
+use crate::mounts;
 use crate::sealing::open_register;
 use crate::signing::Secret;
-use crate::subscription::{Status, SubscriptionSpec, Tasks, taken};
+use crate::subscription::{Status, SubscriptionSpec, Tasks, is_refusal, taken};
 
 mod delivery_log;
 mod sender;
@@ -123,7 +124,7 @@ impl Webhooks {
     /// Creates a webhook. The result includes its signing secret.
     pub async fn create(&self, files: &Session, ask: CreateWebhook) -> Result<Subscription> {
         check_label(Webhook::NOUN, &ask.name)?;
-        let of = SubscriptionSpec {
+        let mut of = SubscriptionSpec {
             id: self.context.random_id(),
             url: ask.url.trim().to_owned(),
             paths: ask.paths,
@@ -131,6 +132,7 @@ impl Webhooks {
             actor: ask.actor,
             owner: self.context.owner(files)?,
             since: ask.after.unwrap_or(files.revision().await?).0,
+            borders: Vec::new(),
         };
         self.context.means.http.check(&of.url)?;
         of.check(files).await?;
@@ -143,7 +145,8 @@ impl Webhooks {
         } else {
             OF_OWNER_MAX
         };
-        let secret = Secret::new(&self.context);
+        of.begin(&self.context, files, ask.after).await?;
+        let (secret, id) = (Secret::new(&self.context), of.id.clone());
         let new = || {
             let all = self.all.all();
             if all.contains_key(&ask.name) {
@@ -165,7 +168,11 @@ impl Webhooks {
             })
         };
         let _alone = self.changing.lock().await;
-        let webhook = self.all.put(files.context(), &ask.name, new).await?;
+        let webhook = self.all.put(files.context(), &ask.name, new).await;
+        if webhook.as_ref().is_err_and(is_refusal) {
+            mounts::forget(&self.context, &id).await?;
+        }
+        let webhook = webhook?;
         self.follow(&ask.name, Arc::clone(&webhook));
         Ok(Subscription {
             secret: Some(secret.reveal()),
@@ -190,6 +197,7 @@ impl Webhooks {
         let (webhook, status) = (self.find(files, name).await?, self.tasks.status(name));
         self.all.remove(files.context(), name).await?;
         self.tasks.stop(name).await;
+        mounts::forget(&self.context, &webhook.of.id).await?;
         let mut edits = ProgressEdits::default();
         edits.remove_all(&DeliveryLog::prefix(&webhook.of));
         self.context
@@ -247,6 +255,9 @@ impl Webhooks {
         }
         self.tasks.stop(&ask.name).await;
         let rewound = async {
+            if let Some(after) = ask.after {
+                mounts::rewind(&self.context, &webhook.of.id, after).await?;
+            }
             let mut delivery_log = DeliveryLog::open(&self.context, &webhook.of).await?;
             delivery_log
                 .rewind(ask.after, ask.dead.then(|| self.context.now()))
@@ -265,7 +276,7 @@ impl Webhooks {
         let webhook = self.find(files, &ask.name).await?;
         delivery_log::page(
             files,
-            &self.context.zone.journal(),
+            &self.context,
             &webhook.of,
             ask.state,
             ask.cursor,

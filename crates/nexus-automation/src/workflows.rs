@@ -5,22 +5,24 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt;
+use nexus_api::path::{below, join};
 use nexus_api::{
     AllowCommands, CommandDirectories, EnableWorkflow, ListWorkflows, Workflow, WorkflowState,
 };
 use nexus_fs::{GlobQuery, Session, is_within, normalize};
-use nexus_kernel::{Error, Result, Timestamp};
+use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_service_api::Action;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{ZoneContext, administers};
-use crate::yaml;
+use crate::mounts::{self, Scope, is_closed};
+use crate::tree::{Question, parsed};
 
 mod actions;
 mod approvals;
 mod arrivals;
 mod bodies;
+mod borders;
 mod catalog;
 mod command;
 mod condition;
@@ -36,7 +38,7 @@ mod posts;
 mod purged;
 mod queue;
 mod references;
-mod run;
+pub(crate) mod run;
 mod runner;
 mod runs;
 mod schedule;
@@ -49,7 +51,7 @@ mod triggers;
 
 pub use command::{Ran, Sandbox};
 pub use posts::Post;
-pub(crate) use run::causes_of;
+pub(crate) use run::{causes_of, trace};
 
 use catalog::{Catalog, CommandsAllowed, EnabledRecord};
 use definition::{Definition, FOLDER, is_named, parts_of};
@@ -60,7 +62,7 @@ const LISTED_MAX: usize = 20_000;
 /// The workflows of a zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Workflows {
-    context: Arc<ZoneContext>,
+    pub(crate) context: Arc<ZoneContext>,
     catalog: Arc<Catalog>,
     engine: Arc<EngineHandle>,
     /// The task that deletes executions whose history was removed by retention.
@@ -117,8 +119,8 @@ impl Workflows {
             self.context.owner(files)?,
             self.find(files, &ask.path).await?,
         );
-        let (text, etag) = yaml::text_of(files, &path).await?;
-        files.check_may(Action::Write, &path).await?;
+        let (text, etag) = self.context.text_of(files, &path).await?;
+        self.context.ask(files, &path, Question::MayWrite).await?;
         if ask.if_match.is_some_and(|read| read != etag) {
             return Err(Error::conflict(
                 "the workflow has changed since you read it; read it again",
@@ -126,7 +128,7 @@ impl Workflows {
             .with("current_etag", etag));
         }
         let definition = Definition::read(&path, &text)?;
-        let warnings = names::check(&definition).map_err(|why| why.with("path", &path))?;
+        let mut warnings = names::check(&definition).map_err(|why| why.with("path", &path))?;
         self.check_allowed(files, &definition).await?;
         let _alone = self.changing.lock().await;
         self.catalog.check_no_cycle(&definition)?;
@@ -145,7 +147,9 @@ impl Workflows {
             .catalog
             .get(&path)
             .filter(|old| before.is_some() && old.definition.watches());
-        let revision = watched.map_or(files.revision().await?.0, |old| old.how.since.0);
+        let revision = watched
+            .as_ref()
+            .map_or(files.revision().await?.0, |old| old.how.since.0);
         let how = EnabledRecord {
             id: before.map_or_else(|| self.context.random_id(), |before| before.id.clone()),
             text,
@@ -154,17 +158,34 @@ impl Workflows {
             since: (revision, self.context.now()),
             address: trigger.hash,
             signing_salt: trigger.salt,
+            borders: Some(definition.borders(&self.context, files).await?),
         };
+        let old = self.catalog.rows.get(&path);
+        let obsolete = old.filter(|old| old.id != how.id || !definition.watches());
+        if definition.watches() {
+            let (scope, before) = (definition.watched(), watched.map(|old| old.watched()));
+            let borders = mounts::begin(&self.context, files, &how.id, scope, before).await?;
+            warnings.extend(borders.iter().map(|path| left_out(path)));
+        }
         self.catalog.put(files.context(), how, definition).await?;
-        self.engine
-            .execute(EngineCommand::Changed(path.clone()))
-            .await?;
+        self.announce(&path, obsolete).await?;
         Ok(Workflow {
             address: trigger.url,
             signing_secret: trigger.signing_secret,
             warnings,
             ..self.to_api(files, &path).await?
         })
+    }
+
+    /// Tells the engine that a workflow has changed, and removes the positions that are no longer used.
+    async fn announce(&self, path: &str, obsolete: Option<Arc<EnabledRecord>>) -> Result<()> {
+        self.engine
+            .execute(EngineCommand::Changed(path.to_owned()))
+            .await?;
+        match obsolete {
+            Some(old) => mounts::forget(&self.context, &old.id).await,
+            None => Ok(()),
+        }
     }
 
     /// Rejects a workflow that would fail on every execution, or that uses something its owner may
@@ -208,15 +229,14 @@ impl Workflows {
             .get(&path)
             .is_some_and(|how| self.context.is(files, &how.owner))
         {
-            files.check_may(Action::Write, &path).await?;
+            self.context.ask(files, &path, Question::MayWrite).await?;
         }
-        if self.catalog.rows.get(&path).is_none() {
-            files.stat(&path, nexus_fs::At::Latest).await?;
+        let obsolete = self.catalog.rows.get(&path);
+        if obsolete.is_none() {
+            self.context.ask(files, &path, Question::Exists).await?;
         }
         self.catalog.remove(files.context(), &path).await?;
-        self.engine
-            .execute(EngineCommand::Changed(path.clone()))
-            .await?;
+        self.announce(&path, obsolete).await?;
         self.to_api(files, &path).await
     }
 
@@ -259,23 +279,30 @@ impl Workflows {
     /// files have been deleted.
     async fn paths(&self, files: &Session, directory: &str) -> Result<Vec<String>> {
         let directory = normalize(directory)?;
-        let query = GlobQuery {
-            pattern: format!("**{FOLDER}*.{{yaml,yml}}"),
-            path: directory.to_owned(),
-            ..GlobQuery::default()
-        };
-        let (mut found, mut paths) = (
-            files.glob(query),
-            self.readable(files, |path| is_within(path, directory))
-                .await,
-        );
-        while let Some(entry) = found.try_next().await? {
-            paths.push(entry.path);
-            if paths.len() > LISTED_MAX {
-                return Err(Error::limit(
-                    "too many workflows to list; specify a directory to narrow the list",
-                ));
-            }
+        let mut paths = self
+            .readable(files, |path| is_within(path, directory))
+            .await;
+        let mut tops = vec![directory.to_owned()];
+        if self.context.has_mounts() {
+            let survey = Scope::below(directory)?
+                .survey(&self.context.client(files)?)
+                .await;
+            let mounts = survey.followed.into_iter().map(|mount| mount.path);
+            tops.extend(mounts.filter(|path| !is_within(directory, path)));
+        }
+        for top in tops {
+            let found: Vec<String> = match self.context.ask(files, &top, Question::Workflows).await
+            {
+                // The router names a subzone that is down.
+                Err(why)
+                    if top != directory && (is_closed(&why) || why.kind() == Kind::Unavailable) =>
+                {
+                    continue;
+                }
+                found => parsed(found?)?,
+            };
+            paths.extend(found.iter().map(|path| join(&top, path)));
+            check_listed(&paths)?;
         }
         paths.retain(|path| crate::sandbox_forks::fork_of(path).is_none());
         paths.sort();
@@ -288,7 +315,13 @@ impl Workflows {
     async fn readable(&self, files: &Session, such: impl Fn(&str) -> bool) -> Vec<String> {
         let mut paths = Vec::new();
         for path in self.catalog.rows.all().keys() {
-            if such(path) && files.check_may(Action::Read, path).await.is_ok() {
+            if such(path)
+                && self
+                    .context
+                    .ask(files, path, Question::MayRead)
+                    .await
+                    .is_ok()
+            {
                 paths.push(path.clone());
             }
         }
@@ -320,7 +353,10 @@ impl Workflows {
     }
 
     async fn to_api(&self, files: &Session, path: &str) -> Result<Workflow> {
-        let (file, enabled) = (yaml::text_of(files, path).await, self.catalog.get(path));
+        let (file, enabled) = (
+            self.context.text_of(files, path).await,
+            self.catalog.get(path),
+        );
         let Some(enabled) = enabled else {
             let read = file.and_then(|(text, _)| Definition::read(path, &text));
             return Ok(Workflow {
@@ -353,6 +389,40 @@ impl Workflows {
             ..described(path, Some(&enabled.definition))
         })
     }
+}
+
+fn left_out(mount: &str) -> String {
+    format!("the mount {mount} is left out; to watch it, add a path that begins with it")
+}
+
+fn check_listed(paths: &[String]) -> Result<()> {
+    match paths.len() > LISTED_MAX {
+        true => Err(Error::limit(
+            "too many workflows to list; specify a directory to narrow the list",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Returns the workflow files that one zone has in a directory, relative to that directory.
+pub(crate) async fn files_in(files: &Session, directory: &str) -> Result<Vec<String>> {
+    let query = GlobQuery {
+        pattern: format!("**{FOLDER}*.{{yaml,yml}}"),
+        path: directory.to_owned(),
+        ..GlobQuery::default()
+    };
+    let (mut found, mut paths) = (files.glob(query), Vec::new());
+    while let Some(entry) = found.try_next().await? {
+        match below(&entry.path, directory) {
+            Some(path) => paths.push(path.to_owned()),
+            None => {
+                let (resolved, _) = files.locate(directory, nexus_fs::At::Latest).await?;
+                paths.extend(below(&entry.path, &resolved).map(str::to_owned));
+            }
+        }
+        check_listed(&paths)?;
+    }
+    Ok(paths)
 }
 
 /// Describes a workflow from its definition alone, with the state set to disabled.

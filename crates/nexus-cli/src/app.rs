@@ -19,6 +19,8 @@ pub struct App {
     connection: Connection,
     extras: Extras,
     client: Option<Client>,
+    /// The mounts that the responses have left out. They are reported when the command ends.
+    pub(crate) left_out: nexus_client::LeftOut,
     /// The destination of the command's results.
     pub(crate) out: Output,
     /// The time at which the command was started.
@@ -35,6 +37,7 @@ impl App {
             connection,
             extras: Extras::default(),
             client: None,
+            left_out: nexus_client::LeftOut::default(),
             out,
             now,
             exit: Exit::Ok,
@@ -58,6 +61,7 @@ impl App {
             ..
         } = self.connection.clone();
         let client = self.connect(self.url(), session, request_id).await?;
+        let client = client.noting_left_out(self.left_out.clone());
         Ok(self.client.insert(client).clone())
     }
 

@@ -1,15 +1,10 @@
 //! Finds the mounted zones on and below a path, for the commands that work with one zone's revisions.
 
-use std::time::Duration;
-
 use nexus_api::{ListMounts, ZoneMount, ask};
 use nexus_client::{At, Client, FileKind, Kind, Result, Revision};
 
 use crate::format::shell_word;
-use crate::report::note;
 
-/// How long a command waits for the list of mounts only to mention them.
-const NOTE_WITHIN: Duration = Duration::from_secs(2);
 /// The number of mount points that a note names.
 const NAMED_MAX: usize = 3;
 
@@ -50,18 +45,14 @@ pub(crate) async fn revision_at(client: &Client, path: &str) -> Result<Option<Re
     zone.revision().await.map(Some)
 }
 
-/// Tells the user that a command leaves out the zones that are mounted below `path`.
-pub(crate) async fn note_left_out(client: &Client, path: &str, advice: &str) {
-    let zones = match list(&client.clone().ending_in(NOTE_WITHIN), path, true).await {
-        Ok(mounts) if mounts.is_empty() => return,
-        Ok(mounts) => {
-            let named = mounts.iter().take(NAMED_MAX).map(|it| shell_word(&it.path));
-            let more = (mounts.len() > NAMED_MAX).then(|| "...".to_owned());
-            Vec::from_iter(named.chain(more)).join(", ")
-        }
-        Err(_) => "see `nexus zones mounts`".to_owned(),
-    };
-    note(&format!(
-        "mounted zones are not included ({zones}); {advice}"
-    ));
+/// Tells the user about the mounted zones that the node has left out.
+pub(crate) fn report_left_out(paths: &[String]) {
+    if !paths.is_empty() {
+        let named = paths.iter().take(NAMED_MAX).map(|path| shell_word(path));
+        let more = (paths.len() > NAMED_MAX).then(|| "...".to_owned());
+        let zones = Vec::from_iter(named.chain(more)).join(", ");
+        crate::report::warn(&format!(
+            "mounted zones are not included ({zones}); name each by its own path"
+        ));
+    }
 }

@@ -11,7 +11,10 @@ pub async fn run(command: Command, mut app: App) -> Exit {
     let done = Box::pin(command.run(&mut app)).await;
     // Partial results come before the error that explains them.
     match done.and(app.out.flush()) {
-        Ok(()) => app.exit,
+        Ok(()) => {
+            crate::mounts::report_left_out(&app.left_out.take());
+            app.exit
+        }
         // The reader closed the pipe early, as `head` does, which is not a failure.
         Err(error) if is_broken_pipe(&error) => Exit::Ok,
         Err(error) => report(&error, app.out.is_json()),

@@ -60,7 +60,9 @@ impl Client {
                 .map_err(transport_status)
                 .map_err(from_status)?;
             let answer = calls.server_streaming(Request::new(ask.clone()), path.clone(), Encoded);
-            Ok(answer.await.map_err(from_status)?.into_inner())
+            let answer = answer.await.map_err(from_status)?;
+            client.note_left_out(answer.metadata());
+            Ok(answer.into_inner())
         };
         self.retrying(retry, || true, begin).await
     }
@@ -92,6 +94,7 @@ impl Client {
             // A change is acknowledged at no other level.
             note.get_or_init(|| ReplicationLevel::Local);
         }
+        self.note_left_out(response.metadata());
         Ok(response)
     }
 }

@@ -55,6 +55,7 @@ pub struct Client {
     pub(crate) calls: Arc<RetryState>,
     pub(crate) memory: Option<Arc<SharedMemory>>,
     pub(crate) replication: Option<Arc<OnceLock<ReplicationLevel>>>,
+    left_out: Option<crate::LeftOut>,
 }
 
 /// Options for connecting to a node.
@@ -161,6 +162,7 @@ impl Client {
             calls: Arc::new(RetryState::new(url.contains(','))?),
             memory: None,
             replication: None,
+            left_out: None,
         })
     }
 
@@ -172,6 +174,7 @@ impl Client {
             calls: Arc::clone(&self.calls),
             memory: self.memory.clone(),
             replication: self.replication.clone(),
+            left_out: self.left_out.clone(),
         }
     }
 
@@ -263,6 +266,7 @@ impl Client {
             calls: Arc::new(RetryState::new(false)?),
             memory: None,
             replication: None,
+            left_out: None,
         })
     }
 
@@ -276,6 +280,19 @@ impl Client {
         let checked = value.parse::<MetadataValue<Ascii>>();
         checked.map_err(|_| not_ascii(header))?;
         Ok(self.set_header(header, Some(value)))
+    }
+
+    /// Returns a client that adds to `left_out` the mounted zones that a response does not include.
+    #[must_use]
+    pub fn noting_left_out(mut self, left_out: crate::LeftOut) -> Self {
+        self.left_out = Some(left_out);
+        self
+    }
+
+    pub(crate) fn note_left_out(&self, headers: &tonic::metadata::MetadataMap) {
+        if let Some(left_out) = &self.left_out {
+            left_out.read_from(headers.as_ref());
+        }
     }
 
     /// Begins to note the replication level that the responses to [`call`](Self::call) have in their header.

@@ -56,6 +56,7 @@ impl Client {
                 .map_err(from_status)
         };
         let answer = Box::pin(self.retrying(Retry::Always, || true, begin)).await?;
+        self.note_left_out(answer.metadata());
         let records = answer.into_inner();
         Ok(Box::pin(
             records.map(|record| received(record.map_err(from_status)?)),

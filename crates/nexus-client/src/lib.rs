@@ -39,6 +39,7 @@ mod call;
 mod changes;
 mod compare;
 mod connection;
+mod crossing;
 mod dialing;
 mod error;
 mod federation;
@@ -65,6 +66,7 @@ mod workspaces;
 
 pub use archive::ExportOptions;
 pub use connection::{Client, Options};
+pub use crossing::LeftOut;
 #[doc(hidden)]
 pub use error::error_from_detail;
 pub use federation::Federation;

@@ -15,8 +15,8 @@
 mod etags;
 mod mounts;
 mod namespace;
+mod notes;
 mod remote;
-mod replication;
 mod request;
 pub mod requests;
 pub mod s3_gateway;
@@ -28,9 +28,9 @@ use nexus_service_api::Context;
 
 pub use etags::{expected_etag, unquoted};
 pub use namespace::{Namespace, SYSTEM_DIRECTORY};
-pub use nexus_client::Client;
+pub use nexus_client::{Client, LeftOut};
+pub use notes::Notes;
 pub use remote::Remote;
-pub use replication::ReplicationNote;
 pub use request::{AnyAnswer, AnyRequest, Items, Request};
 pub use zone_client::ZoneClient;
 

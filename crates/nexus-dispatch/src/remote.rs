@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_client::{Client, Fence};
+use nexus_client::{Client, Fence, LeftOut};
 use nexus_kernel::Result;
 use nexus_service_api::{Clock, Context};
 
@@ -67,10 +67,12 @@ impl Remote {
 impl Dispatcher for Remote {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
         Box::pin(async move {
-            let mut client = self.client_for(caller)?;
+            let left_out = LeftOut::default();
+            let mut client = self.client_for(caller)?.noting_left_out(left_out.clone());
             let note = client.note_replication();
             let mut answer = request.send(client).await?;
             answer.replication = answer.replication.or(note.get().copied());
+            answer.left_out = left_out.take();
             Ok(answer)
         })
     }

@@ -1,10 +1,12 @@
 //! The `Request` trait, and the type-erased requests and responses that dispatchers exchange.
 
 use std::any::{Any, TypeId};
+use std::sync::Arc;
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
+use nexus_api::crossing::{Parts, Rewriter};
 use nexus_api::{Operation, Policy, ReplicationLevel, Row, Streamed};
 use nexus_client::Client;
 use nexus_kernel::{Error, Result};
@@ -43,6 +45,25 @@ impl<O: Streamed> Operation for Items<O> {
     fn reads_present(&self) -> bool {
         self.0.reads_present()
     }
+
+    fn parts(&mut self) -> Parts<'_> {
+        self.0.parts()
+    }
+
+    fn duplicate(&self) -> Option<Self> {
+        self.0.duplicate().map(Self)
+    }
+
+    fn rewrite(answer: &mut Self::Answer, rewriter: &Arc<dyn Rewriter>) -> Result<()> {
+        let items = std::mem::replace(answer, futures::stream::pending().boxed());
+        let rewriter = Arc::clone(rewriter);
+        let rewrite = move |item: Result<O::Item>| {
+            let mut item = item.map_err(|error| rewriter.error(error))?;
+            O::rewrite(&mut item, &rewriter).map(|()| item)
+        };
+        *answer = items.map(rewrite).boxed();
+        Ok(())
+    }
 }
 
 impl<O: Streamed<Item: Wire> + Wire> Request for Items<O> {
@@ -60,6 +81,8 @@ pub struct AnyRequest {
     pub row: &'static Row,
     /// The operation's policy.
     pub policy: Policy,
+    /// Rewrites the response to this request when it comes back through a mount.
+    pub rewrite: fn(&mut AnyAnswer, &Arc<dyn Rewriter>) -> Result<()>,
     body: Box<dyn Body>,
     send: Option<fn(Self, Client) -> Answering<'static>>,
 }
@@ -68,12 +91,16 @@ pub struct AnyRequest {
 pub struct AnyAnswer {
     body: Box<dyn Any + Send>,
     /// The replication level, if the body has no field for it.
-    pub(crate) replication: Option<ReplicationLevel>,
+    pub replication: Option<ReplicationLevel>,
+    /// The mount points whose zones the response does not include.
+    pub left_out: Vec<String>,
 }
 
 trait Body: Any + Send {
     fn path_within(&self, directory: &str) -> Option<&str>;
     fn reads_present(&self) -> bool;
+    fn parts(&mut self) -> Parts<'_>;
+    fn duplicate(&self) -> Option<Box<dyn Body>>;
 }
 
 impl<O: Operation> Body for O {
@@ -83,6 +110,14 @@ impl<O: Operation> Body for O {
 
     fn reads_present(&self) -> bool {
         Operation::reads_present(self)
+    }
+
+    fn parts(&mut self) -> Parts<'_> {
+        Operation::parts(self)
+    }
+
+    fn duplicate(&self) -> Option<Box<dyn Body>> {
+        Some(Box::new(Operation::duplicate(self)?))
     }
 }
 
@@ -99,6 +134,13 @@ impl AnyRequest {
         Self {
             row: &O::ROW,
             policy: O::POLICY,
+            rewrite: |answer, rewriter| {
+                answer.rewrite_left_out(&**rewriter)?;
+                O::rewrite(
+                    answer.get_mut().expect("a response has its declared type"),
+                    rewriter,
+                )
+            },
             body: Box::new(request),
             send: None,
         }
@@ -137,6 +179,18 @@ impl AnyRequest {
         self.body.path_within(directory)
     }
 
+    /// Returns the fields that are rewritten at a mount.
+    pub fn parts(&mut self) -> Parts<'_> {
+        self.body.parts()
+    }
+
+    /// Copies a request that crosses mounts, if it can be sent twice.
+    #[must_use]
+    pub fn duplicate(&self) -> Option<Self> {
+        let body = self.body.duplicate()?;
+        Some(Self { body, ..*self })
+    }
+
     pub(crate) fn reads_present(&self) -> bool {
         self.body.reads_present()
     }
@@ -155,12 +209,21 @@ impl AnyAnswer {
         Self {
             body: Box::new(answer),
             replication: None,
+            left_out: Vec::new(),
         }
     }
 
     /// Returns the response for modification if it is an `A`.
     pub fn get_mut<A: 'static>(&mut self) -> Option<&mut A> {
         self.body.downcast_mut()
+    }
+
+    fn rewrite_left_out(&mut self, rewriter: &dyn Rewriter) -> Result<()> {
+        let mut paths = self
+            .left_out
+            .iter_mut()
+            .filter(|it| *it != crate::LeftOut::MORE);
+        paths.try_for_each(|path| rewriter.path(path))
     }
 
     /// Erases the type of a future response.

@@ -7,6 +7,7 @@ use nexus_client::Client;
 use nexus_kernel::{Error, Result};
 
 mod archives;
+mod automation;
 mod content;
 mod feed;
 mod inodes;
@@ -20,6 +21,7 @@ mod sandboxes;
 mod uploads;
 
 pub use archives::*;
+pub use automation::*;
 pub use content::*;
 pub use feed::*;
 pub use inodes::Raw;
@@ -55,12 +57,12 @@ macro_rules! requests {
 use requests;
 
 requests! {
-    CheckAdministrator => (): "check_administrator", Read [Zone];
-    ChangeKey => nexus_api::Key: "change_key", Admin [Zone];
+    CheckAdministrator => (): "check_administrator", Read [Zone; Stays];
+    ChangeKey => nexus_api::Key: "change_key", Admin [Zone; Stays];
 }
 
 requests! { forwarded:
-    RemoveDirectory => Changed: "rmdir", Change [Path(path), retry_with_key];
+    RemoveDirectory => Changed: "rmdir", Change [Path(path), retry_with_key; Crosses as entries];
 }
 
 /// Fails with `PermissionDenied` unless the caller administers the zone.

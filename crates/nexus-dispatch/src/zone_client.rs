@@ -9,9 +9,7 @@ use nexus_kernel::Result;
 use nexus_proto::Wire;
 use nexus_service_api::Context;
 
-use crate::{
-    Answering, AnyRequest, Caller, Dispatcher, Idempotency, Items, ReplicationNote, Request,
-};
+use crate::{Answering, AnyRequest, Caller, Dispatcher, Idempotency, Items, Notes, Request};
 
 /// A handle that sends requests to a zone as one caller. It is the only access that a protocol has
 /// to the zone.
@@ -43,9 +41,9 @@ impl ZoneClient {
         self
     }
 
-    /// Begins to note how far the changes of this client are replicated.
-    pub fn note_replication(&mut self) -> Arc<ReplicationNote> {
-        let note = Arc::new(ReplicationNote::new(Arc::clone(&self.dispatcher)));
+    /// Begins to note how far the changes of this client are replicated, and which mounts it misses.
+    pub fn take_notes(&mut self) -> Arc<Notes> {
+        let note = Arc::new(Notes::new(Arc::clone(&self.dispatcher)));
         self.dispatcher = note.clone();
         note
     }

@@ -7,7 +7,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::TryStreamExt;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
-use nexus_store_api::{Claim, DerivedStore, Mark, QueryLimits, RecordStore, Rows, Update};
+use nexus_store_api::{
+    Claim, DerivedStore, ExtraRows, Mark, QueryLimits, RecordStore, Rows, Update,
+};
 use sea_orm::{
     ConnectionTrait, DatabaseConnection, DatabaseTransaction, DbErr, QueryResult, Statement,
     TransactionTrait,
@@ -250,7 +252,11 @@ impl RecordStore for SqlRecordStore {
     }
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
-        self.engine.query(sql, limits).await
+        self.query_with(sql, Vec::new(), limits).await
+    }
+
+    async fn query_with(&self, sql: &str, extra: ExtraRows, limits: QueryLimits) -> Result<Rows> {
+        self.engine.query(sql, extra, limits).await
     }
 
     async fn check(&self) -> Result<()> {

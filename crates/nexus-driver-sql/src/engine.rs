@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{Result, Timestamp};
-use nexus_store_api::{DerivedStore, QueryLimits, Rows};
+use nexus_store_api::{DerivedStore, ExtraRows, QueryLimits, Rows};
 use sea_orm::DatabaseConnection;
 
 /// The SQL that is specific to one database.
@@ -59,5 +59,5 @@ pub(crate) trait Engine: Send + Sync + 'static {
         None
     }
 
-    async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows>;
+    async fn query(&self, sql: &str, extra: ExtraRows, limits: QueryLimits) -> Result<Rows>;
 }

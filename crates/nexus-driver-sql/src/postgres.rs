@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Kind, Result, Timestamp};
-use nexus_store_api::{DerivedStore, QueryLimits, Rows, tables};
+use nexus_store_api::{DerivedStore, ExtraRows, QueryLimits, Rows, tables};
 use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxPostgresConnector};
 use sqlx::postgres::PgConnectOptions;
 
@@ -149,14 +149,14 @@ impl Engine for Postgres {
         )))
     }
 
-    async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+    async fn query(&self, sql: &str, extra: ExtraRows, limits: QueryLimits) -> Result<Rows> {
         let reader = self.reader.as_ref().ok_or_else(|| {
             Error::unsupported(
                 "queries on PostgreSQL need a read-only role; create one, and set \
                  `record_reader` to its URL",
             )
         })?;
-        reader.run_query(sql, limits).await
+        reader.run_query(sql, extra, limits).await
     }
 }
 

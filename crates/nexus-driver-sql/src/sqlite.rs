@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
 use nexus_resources::memory;
-use nexus_store_api::{QueryLimits, Rows};
+use nexus_store_api::{ExtraRows, QueryLimits, Rows};
 use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxSqliteConnector};
 use sqlx::ConnectOptions;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
@@ -146,8 +146,8 @@ impl Engine for SqliteConfig {
         ))
     }
 
-    async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
-        user_query::run_query(self.file.clone(), sql.to_owned(), limits).await
+    async fn query(&self, sql: &str, extra: ExtraRows, limits: QueryLimits) -> Result<Rows> {
+        user_query::run_query(self.file.clone(), sql.to_owned(), extra, limits).await
     }
 }
 

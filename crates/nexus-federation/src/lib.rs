@@ -24,10 +24,16 @@ mod state;
 mod transactions;
 mod transport;
 
+pub use mounts::hooks::HookSender;
+pub use mounts::links::LinkedTree;
 pub use mounts::router::upload_state;
+pub use mounts::rules::{Parent, Subzone};
 pub use mounts::sub_agents::add_sub_agents;
 pub use mounts::tree_watch::watch_tree;
-pub use site::{Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite, is_root_administrator};
+pub use site::{
+    Feature, InheritableRules, Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite,
+    is_root_administrator,
+};
 pub use sites::is_site_credential;
 pub use sites::mechanisms;
 pub use state::{Federation, NewRouter, keep_revocations, session};
@@ -35,4 +41,5 @@ pub use transactions::BatchPart;
 pub use transport::claim::GUEST_HEADER;
 pub use transport::invitation::is_peer_credential;
 pub use transport::member::{MEMBER_CALLER_HEADER, member_caller};
+pub use transport::messages::ErasePart;
 pub use transport::sent::SentPrincipal;

@@ -85,7 +85,7 @@ impl Step {
 async fn begin(disk: &Disk) -> Arc<ModelNode> {
     let node = ModelNode::start(disk).await;
     for (name, path) in [("a", "/company/a"), ("b", "/spare")] {
-        node.create_zone(name).await.unwrap();
+        node.create_zone(name, None).await.unwrap();
         Step::Mount(name, path).run(&node).await.unwrap();
     }
     let files = node.zone(ROOT_ZONE).await.state.files(&Context::system());

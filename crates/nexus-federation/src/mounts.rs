@@ -4,30 +4,46 @@
 //! | --- | --- |
 //! | `router` | The path of a request, and the operations that span several zones |
 //! | `space`, `zone_space`, `root_space` | Where the mounts of a tree are |
-//! | `rules`, `mapping`, `answers`, `names`, `globs`, `feeds`, `idempotency` | What is rewritten at a mount |
+//! | `mapping`, `names`, `globs`, `feeds`, `idempotency` | What is rewritten at a mount |
 //! | `entrance` | What a guest may ask |
 //! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
+//! | `rules`, `inheritance`, `adopting` | Subzones, which follow the rules above them |
+//! | `forking` | Forks and merges that include subzones |
+//! | `quotas`, `accounts`, `retention` | The limits that subzones share with the zones above them |
 //! | `managing`, `topology`, `lease` | How zones agree on a change of mounts |
 //! | `sharing`, `joining` | Mounts between clusters |
+//! | `snapshot_parts` | Snapshots that include several zones |
+//! | `links`, `placement` | Public links, and home directories, in a tree of zones |
 //! | `sub_agents` | The agents whose work an undo of their delegator includes, in every zone |
+//! | `erasure` | Each zone's share of an erasure |
 //! | `tree_watch` | The change feeds of several zones as one stream |
 
-pub(crate) mod answers;
+pub(crate) mod accounts;
+pub(crate) mod adopting;
 pub(crate) mod entrance;
+pub(crate) mod erasure;
 pub(crate) mod feeds;
+pub(crate) mod forking;
 pub(crate) mod globs;
+pub(crate) mod hooks;
 pub(crate) mod idempotency;
+pub(crate) mod inheritance;
 pub(crate) mod joining;
 pub(crate) mod lease;
+pub(crate) mod links;
 pub(crate) mod managing;
 pub(crate) mod mapping;
 pub(crate) mod mounting;
 pub(crate) mod names;
+pub(crate) mod placement;
+pub(crate) mod quotas;
 pub(crate) mod reconciling;
+pub(crate) mod retention;
 pub(crate) mod root_space;
 pub(crate) mod router;
 pub(crate) mod rules;
 pub(crate) mod sharing;
+pub(crate) mod snapshot_parts;
 pub(crate) mod space;
 pub(crate) mod splitting;
 pub(crate) mod sub_agents;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use nexus_api::{Role, ZoneMount};
+use nexus_api::{MountFilter, Role, ZoneMount};
 use nexus_client::Client;
 use nexus_service_api::{Revocation, Service, guest};
 use nexus_services::register::Registered;
@@ -32,6 +32,8 @@ pub(crate) struct MountRecord {
     pub is_ended: bool,
     #[serde(skip)]
     pub relaxed_writes: Arc<RelaxedWrites>,
+    #[serde(skip)]
+    pub handed_down: Arc<crate::mounts::rules::HandedDown>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +60,21 @@ pub(crate) struct SplitRecord {
     pub former: u64,
     /// The revisions up to this one belong to the zone that has the mount point.
     pub revision: u64,
+    /// The new zone's revision when the copy was complete, or 0 for an earlier split.
+    #[serde(default)]
+    pub copied_until: u64,
+    #[serde(default)]
+    pub kind: SplitKind,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SplitKind {
+    /// The zone is independent because the release that made it had no subzones.
+    #[default]
+    Earlier,
+    Independent,
+    Subzone,
 }
 
 /// Counts the changes through a mount that may not be durable yet.
@@ -70,6 +87,22 @@ pub(crate) struct RelaxedWrites {
 }
 
 impl MountRecord {
+    /// Returns whether the target follows the rules above the mount point.
+    pub(crate) fn is_subzone(&self) -> bool {
+        self.split.is_some_and(|it| it.kind == SplitKind::Subzone)
+    }
+
+    pub(crate) fn is_among(&self, filter: MountFilter) -> bool {
+        match filter {
+            MountFilter::All => true,
+            MountFilter::Subzones => self.is_subzone(),
+            MountFilter::Borders => !self.is_subzone(),
+            MountFilter::EarlierSplits => {
+                self.split.is_some_and(|it| it.kind == SplitKind::Earlier)
+            }
+        }
+    }
+
     /// Returns the name under which the target's users appear in this zone.
     pub(crate) fn label(&self) -> Option<String> {
         match &self.target {

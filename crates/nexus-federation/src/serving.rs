@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use nexus_api::{ErasePath, EraseReport, TRASH_DIRECTORY, Undo};
+use nexus_api::{ErasePath, EraseReport, Restrict, Right, Share, TRASH_DIRECTORY, Undo, Unshare};
+use nexus_dispatch::requests::Watch;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_kernel::Error;
 
@@ -36,15 +37,22 @@ impl Site {
     pub(crate) fn serve_tree<'a>(
         &'a self,
         caller: &'a Caller,
-        request: AnyRequest,
+        mut request: AnyRequest,
     ) -> Answering<'a> {
         let (narrowing, erases) = (
             Narrowing::of(&request),
             request.get::<ErasePath>().is_some(),
         );
+        let changes_top_roles = (request.get::<Restrict>().is_some()
+            || request.get::<Share>().is_some()
+            || request.get::<Unshare>().is_some())
+            && caller.via.is_empty()
+            && request.path_within("/") == Some("/");
         if !self.state.has_mounts()
+            && !changes_top_roles
             && caller.via.is_empty()
             && narrowing.is_none()
+            && request.get::<Watch>().is_none()
             && !erases
             && (request.get::<Undo>().is_none() || self.state.roots.all().is_empty())
             && !transactions::is_from_coordinator(&request)
@@ -52,8 +60,27 @@ impl Site {
             return self.own.dispatch(caller, request);
         }
         Box::pin(async move {
+            if changes_top_roles {
+                let subject = request.parts().subject.cloned();
+                self.check_not_inherited(subject).await?;
+            }
+            if !transactions::is_from_coordinator(&request)
+                && self
+                    .repeats_across_split(caller, request.policy.retry)
+                    .await?
+            {
+                return self.own.dispatch(caller, request).await;
+            }
             let router = Router::new(Arc::new(self.clone()));
-            let mut answer = router.route(caller, request).await?;
+            let (right, stamp) = (request.row.right, self.state.stamp().ok());
+            let answer = router.route(caller, request).await;
+            if right == Right::Admin {
+                self.state.inheritance.note_change();
+            }
+            let mut answer = answer?;
+            if right != Right::Read && stamp != self.state.stamp().ok() {
+                self.hand_down_to_all().await;
+            }
             if let Some(report) = answer.get_mut::<EraseReport>() {
                 for (parent, _) in self.split_from().await.map_err(Error::outcome_unknown)? {
                     report.out_of_reach.push(format!(

@@ -11,8 +11,10 @@ use nexus_dispatch::Dispatcher;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, PrincipalKind};
+use serde_json::Value;
 use tokio::time::Instant;
 
+use crate::mounts::rules::{Parent, Subzone};
 use crate::sites::mechanisms::Mechanisms;
 use crate::state::Federation;
 
@@ -38,6 +40,15 @@ pub enum Located {
     /// There is no such zone. This must never come from a stale list, because the references that a
     /// missing zone held are removed.
     Missing,
+}
+
+/// What a cluster can use only when all its members have been upgraded.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Feature {
+    /// Transactions across zones, and replicas at other sites.
+    Transactions,
+    /// Zones that follow the rules above them.
+    Subzones,
 }
 
 pub(crate) fn no_such_zone(name: &str) -> Error {
@@ -105,8 +116,8 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
-    /// Returns whether a member runs a version that could not open a zone after a change across zones.
-    async fn has_older_member(&self) -> bool {
+    /// Returns whether a member runs a version that could not open a zone that has used the feature.
+    async fn has_older_member(&self, _feature: Feature) -> bool {
         false
     }
 
@@ -114,7 +125,12 @@ pub trait Node: Send + Sync + 'static {
     fn zone_names(&self) -> Vec<String>;
 
     /// Creates a zone, and returns the key of its first administrator. Only the root zone calls this.
-    async fn create_zone(&self, name: &str) -> Result<NewKey>;
+    async fn create_zone(&self, name: &str, description: Option<String>) -> Result<NewKey>;
+
+    /// Returns the description of a zone, if it exists. Only the root zone calls this.
+    fn zone_description(&self, _name: &str) -> Option<String> {
+        None
+    }
 
     /// Raises the revision of a zone by at least a billion. The zone is reopened. Only the root zone calls this.
     async fn skip_revisions(&self, name: &str) -> Result<()>;
@@ -134,6 +150,18 @@ pub trait Node: Send + Sync + 'static {
     /// Returns the mechanisms that replicate the zone that this value was created for.
     fn mechanisms(&self) -> Mechanisms {
         Mechanisms::default()
+    }
+
+    /// Returns the kinds of rules that the services of that zone pass on to subzones.
+    fn inheritable_rules(&self) -> Vec<Arc<dyn InheritableRules>> {
+        Vec::new()
+    }
+
+    /// Delivers a message to the hooks of that zone.
+    async fn answer_hooks(&self, _from: crate::HookSender, _message: Value) -> Result<Value> {
+        Err(Error::unsupported(
+            "this server has no hooks; run a node to use them",
+        ))
     }
 
     /// Returns whether that zone is stored in a Raft group or a database.
@@ -176,6 +204,20 @@ pub trait Node: Send + Sync + 'static {
     }
 }
 
+/// One kind of rules that subzones follow, such as hooks.
+#[async_trait]
+pub trait InheritableRules: Send + Sync + 'static {
+    /// Returns the name under which subzones store these rules.
+    fn name(&self) -> &'static str;
+
+    /// In a parent, returns the rules that apply in a subzone, including those that the parent has
+    /// inherited, or null if there are none.
+    async fn hand_down(&self, parent: &Site, subzone: &Subzone) -> Result<Value>;
+
+    /// In a subzone, durably replaces the inherited rules. It may be called again with the same rules.
+    async fn inherit(&self, subzone: &Site, parent: &Parent, rules: &Value) -> Result<()>;
+}
+
 /// The dispatcher of a zone that follows its mounts, and the operations that manage them.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct Site {
@@ -190,7 +232,9 @@ impl Site {
     /// Combines a zone's state, its own dispatcher and its node.
     #[must_use]
     pub fn new(state: Arc<Federation>, own: Arc<dyn Dispatcher>, node: Arc<dyn Node>) -> Self {
-        Self { state, own, node }
+        let site = Self { state, own, node };
+        site.connect_allowances();
+        site
     }
 
     pub(crate) async fn has_zone(&self, name: &str) -> Result<bool> {

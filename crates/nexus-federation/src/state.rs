@@ -14,12 +14,15 @@ use nexus_services::sharing::Shares;
 use nexus_services::vault::{StoredSecret, Vault};
 use parking_lot::{Mutex, RwLock};
 
+use crate::mounts::accounts::Accounts;
+use crate::mounts::rules::Inheritance;
 use crate::mounts::topology::Topology;
 use crate::records::{
     Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord, Target,
 };
 use crate::sites::group::Group;
 use crate::sites::runtime::Sites;
+use crate::transactions::hold::CurrentCut;
 
 /// Creates an empty routing table, for a composed root.
 pub type NewRouter = fn() -> Arc<dyn VfsRouter>;
@@ -36,6 +39,8 @@ pub struct Federation {
     /// If the zone's Raft group spans sites, whether this site leads it.
     pub(crate) leads_sites: Option<bool>,
     pub(crate) is_confined: bool,
+    /// Whether this is a follower's copy of the zone.
+    pub(crate) is_read_only: bool,
     pub(crate) zone: Zone,
     pub(crate) shares: Arc<Shares>,
     pub(crate) keys: Arc<dyn KeyService>,
@@ -47,6 +52,8 @@ pub struct Federation {
     pub(crate) peer_keys: Register<PeerKey>,
     pub(crate) roots: Register<RootRecord>,
     pub(crate) location: Register<Address>,
+    pub(crate) inheritance: Inheritance,
+    pub(crate) accounts: Accounts,
     pub(crate) sites: Sites,
     /// Encrypts the secrets of peers. Without it, they are stored as they are.
     vault: Option<Arc<Vault>>,
@@ -56,6 +63,7 @@ pub struct Federation {
     /// The mounts that are being made, which the reconciler leaves alone.
     in_progress: Mutex<HashSet<u64>>,
     pub(crate) splits: AtomicUsize,
+    pub(crate) cut: CurrentCut,
     /// The number of operations that a move of the zone would interrupt.
     busy: AtomicUsize,
     /// Whether the references have been checked since the zone was opened.
@@ -106,6 +114,7 @@ impl Federation {
             joined_as: None,
             leads_sites: None,
             is_confined: false,
+            is_read_only: false,
             zone,
             shares,
             keys,
@@ -117,12 +126,15 @@ impl Federation {
             peer_keys: Register::open(settings).await?,
             roots: Register::open(settings).await?,
             location: Register::open(settings).await?,
+            inheritance: Inheritance::open(settings).await?,
+            accounts: Accounts::open(settings).await?,
             sites: Sites::open(&parts.zone, settings).await?,
             vault: None,
             new_router,
             routers: RwLock::default(),
             in_progress: Mutex::default(),
             splits: AtomicUsize::new(0),
+            cut: CurrentCut::default(),
             busy: AtomicUsize::new(0),
             has_reconciled: AtomicBool::new(false),
             topology: Topology::default(),
@@ -137,6 +149,7 @@ impl Federation {
                 .store(!mount.read_only, Ordering::Release);
         }
         state.route_roots()?;
+        state.apply_accounts()?;
         Ok(state)
     }
 
@@ -351,6 +364,7 @@ impl Federation {
 
     /// Ends a reference. Its guests are refused at once, even if the row cannot be removed.
     pub(crate) async fn remove_reference(&self, who: &Context, id: &str) -> Result<()> {
+        self.remove_subfork(id).await?;
         let Some(reference) = self.references.get(id) else {
             return Ok(());
         };
@@ -394,8 +408,11 @@ pub fn session(zone: &Zone, context: Context) -> Session {
     // principal id is `workflow~` followed by the key's id, after `@HOME/` if it is a guest.
     let is_command = who.kind == PrincipalKind::Agent
         && who.id.split('/').any(|name| name.starts_with("workflow~"));
+    // The other steps come this way when they cross a mount.
+    let run = context.session.as_deref();
+    let is_step = run.is_some_and(|run| run.starts_with("workflow:"));
     let files = zone.session(context);
-    if is_command {
+    if is_command || is_step {
         files.distrusting_links()
     } else {
         files

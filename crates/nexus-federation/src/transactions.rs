@@ -7,7 +7,8 @@
 //! This file has the messages. Members of different versions exchange them, so they must keep their
 //! form.
 
-use nexus_api::{Batch, BatchChanged, Operation, Policy, Right, Routing, Row, Verb};
+use nexus_api::crossing::Parts;
+use nexus_api::{Batch, BatchChanged, Operation, Right, Row, Verb};
 use nexus_dispatch::{AnyRequest, Request};
 use nexus_fs::across_zones::{Phase, Transfer};
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,8 @@ use serde::{Deserialize, Serialize};
 use crate::transport::sent::Proto;
 
 mod coordinator;
+pub(crate) mod cut;
+pub(crate) mod hold;
 mod participant;
 mod plan;
 #[cfg(test)]
@@ -61,11 +64,23 @@ pub(crate) enum TransactionCall {
     Resolve { decider: String },
     /// Returns whether the transaction has committed, and otherwise aborts it.
     Outcome { id: String, participant: String },
+    /// Takes the zone through a step of a cut between transactions.
+    Cut { id: String, step: CutStep },
 }
 
 impl Operation for LocateZones {
     type Answer = Vec<Destination>;
     const ROW: Row = Row::new("locate_zones", Verb::Get, "", "", "internal");
+    nexus_api::policy! { Operation: Zone; Crosses by paths_to_locate }
+}
+
+nexus_api::outward! { Destination {} }
+
+fn paths_to_locate(request: &mut LocateZones) -> Parts<'_> {
+    Parts {
+        paths: request.0.iter_mut().map(|it| (&mut it.0, it.1)).collect(),
+        ..Parts::default()
+    }
 }
 
 impl Operation for BatchPart {
@@ -74,7 +89,18 @@ impl Operation for BatchPart {
         right: Right::Change,
         ..Row::new("batch", Verb::Post, "", "", "internal")
     };
-    const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone).retry_with_key();
+    nexus_api::policy! { Operation: Zone, retry_with_key; Crosses by paths_of_part; copied by |_| None }
+}
+
+fn paths_of_part(part: &mut BatchPart) -> Parts<'_> {
+    let steps = part.batch.0.steps.iter_mut().zip(&part.transfers);
+    steps.fold(Parts::default(), |parts, (step, transfer)| {
+        let mut parts = parts.step(step);
+        if let (Some(_), Some((_, enters))) = (transfer, parts.paths.last_mut()) {
+            *enters = false;
+        }
+        parts
+    })
 }
 
 impl Request for LocateZones {}
@@ -90,4 +116,12 @@ pub(crate) fn is_preparation(request: &AnyRequest) -> bool {
     request
         .get::<BatchPart>()
         .is_some_and(|it| matches!(it.phase, Phase::Prepare { .. }))
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum CutStep {
+    HoldBack,
+    /// Returns the zone's revision.
+    Pause,
+    Resume,
 }

@@ -5,5 +5,6 @@ pub(crate) mod claim;
 pub(crate) mod foreign;
 pub(crate) mod invitation;
 pub(crate) mod member;
+pub(crate) mod messages;
 pub(crate) mod peer;
 pub(crate) mod sent;

@@ -88,6 +88,8 @@ pub use nexus_tree::time;
 pub use archive::is_well_formed_row;
 pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
 pub use checkpoint::Checkpoint;
+#[doc(hidden)]
+pub use cleanup::erase::{ErasePlan, EraseScope, Origins, Trace, Traces, never_existed};
 pub use cleanup::erase::{Erased, TreeErasure};
 pub use cleanup::housekeeping::{Housekeeper, Housekeeping, HousekeepingConfig};
 pub use cleanup::maintenance::{Duplicates, GcProgress, GcReport, VerifyProgress};
@@ -162,6 +164,8 @@ pub use nexus_api::{QuotaKind, QuotaUse};
 pub use nexus_tree::intercept::{Intent, Interceptor};
 pub use nexus_tree::mounts::MountPoints;
 pub use nexus_tree::quota::{DerivedData, Measure, Meter};
+#[doc(hidden)]
+pub use nexus_tree::quota::{Load, allowances};
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
 pub use services::progress_records::{ProgressEdits, ProgressRecords};

@@ -5,3 +5,4 @@ pub(crate) mod attached;
 pub(crate) mod mount_points;
 pub mod outages;
 pub(crate) mod split;
+mod transfer_hooks;

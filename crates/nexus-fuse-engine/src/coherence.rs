@@ -47,6 +47,35 @@ pub(crate) struct Invalidator {
     queued: AtomicUsize,
     /// `None` if the kernel uses the zone's own inode numbers.
     renumber: Option<Renumber>,
+    /// Is called for a split before its revision counts as notified, and possibly again.
+    on_split: Option<OnSplit>,
+}
+
+pub(crate) type OnSplit = Box<dyn Fn(Split) + Send + Sync>;
+
+/// A commit that replaced a directory with the mount point of a zone that has the same inodes.
+#[derive(Clone, Copy)]
+pub(crate) struct Split {
+    pub directory: Ino,
+    pub point: Ino,
+    /// The inodes of the new zone with lower numbers came from the old zone.
+    pub first_new: Ino,
+}
+
+impl Split {
+    fn of(record: &Record) -> Option<Self> {
+        let [removed, made] = &record.changes[..] else {
+            return None;
+        };
+        let is_split = (removed.kind, made.kind) == (ChangeKind::DirDelete, ChangeKind::DirCreate)
+            && removed.path == made.path
+            && made.size > 0;
+        is_split.then_some(Self {
+            directory: removed.ino,
+            point: made.ino,
+            first_new: Ino(made.size),
+        })
+    }
 }
 
 /// Returns the kernel's number for an inode of a mounted zone, if the kernel may know the inode.
@@ -148,7 +177,7 @@ async fn follow(
         };
         *after = record.revision;
         own = volume.is_own(&record);
-        if own || news.is_notified(record.revision) {
+        if news.note_split(&record) || own || news.is_notified(record.revision) {
             news.passed(record.revision);
             continue;
         }
@@ -163,10 +192,45 @@ async fn follow(
 }
 
 impl Invalidator {
-    pub(crate) fn renumbering(renumber: Renumber) -> Self {
+    pub(crate) fn new(renumber: Option<Renumber>, on_split: OnSplit) -> Self {
         Self {
-            renumber: Some(renumber),
+            renumber,
+            on_split: Some(on_split),
             ..Self::default()
+        }
+    }
+
+    /// Returns whether a commit is a split, after which all that the kernel knows is still valid.
+    fn note_split(&self, record: &Record) -> bool {
+        let (Some(split), Some(on_split)) = (Split::of(record), &self.on_split) else {
+            return false;
+        };
+        on_split(split);
+        true
+    }
+
+    /// Notes the splits up to a revision that the change feed has not delivered yet. It sends nothing
+    /// to the kernel, so a request that has locked a directory may call it.
+    pub(crate) async fn find_splits(&self, volume: &dyn Volume, until: Revision) -> Result<()> {
+        let Some(told) = self.notified_until().filter(|told| *told < until) else {
+            return Ok(());
+        };
+        self.stale_between(volume, told, until).await.map(drop)
+    }
+
+    async fn stale_between(
+        &self,
+        volume: &dyn Volume,
+        told: Revision,
+        until: Revision,
+    ) -> Result<BTreeSet<Stale>> {
+        match all_stale(volume, self, told, until).await {
+            // The mount saw no change for a long time, so the pruned records were not relevant to
+            // this caller.
+            Err(error) if let Some(oldest) = oldest_readable(&error) => {
+                all_stale(volume, self, oldest.max(told), until).await
+            }
+            all => all,
         }
     }
 
@@ -203,14 +267,7 @@ impl Invalidator {
             return Ok(());
         }
         let told = Revision(self.told.load(Ordering::Acquire));
-        let all = match all_stale(volume, told, until).await {
-            // The mount saw no change for a long time, so the pruned records were not relevant to
-            // this caller.
-            Err(error) if let Some(oldest) = oldest_readable(&error) => {
-                all_stale(volume, oldest.max(told), until).await?
-            }
-            all => all?,
-        };
+        let all = self.stale_between(volume, told, until).await?;
         if !all.is_empty() {
             self.invalidate_now(all).await?;
         }
@@ -277,13 +334,14 @@ impl Invalidator {
 /// Returns the cache entries that other clients' changes made stale between two revisions.
 async fn all_stale(
     volume: &dyn Volume,
+    news: &Invalidator,
     after: Revision,
     until: Revision,
 ) -> Result<BTreeSet<Stale>> {
     let mut records = volume.changes_until(after, until);
     let mut all = BTreeSet::new();
     while let Some(record) = records.next().await.transpose()? {
-        if !volume.is_own(&record) {
+        if !news.note_split(&record) && !volume.is_own(&record) {
             all.extend(stale_by(&record));
         }
     }

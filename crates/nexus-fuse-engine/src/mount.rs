@@ -102,7 +102,7 @@ impl Mount {
             directories: Default::default(),
             stale_retries: Default::default(),
             locks: Default::default(),
-            news: Default::default(),
+            news: mount_points.home_news(),
         });
         let (ending, ended) = watch::channel(false);
         let filesystem = ZoneFilesystem {

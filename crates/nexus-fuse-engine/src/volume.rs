@@ -234,6 +234,12 @@ pub trait VolumeFile: Send + Sync {
         Err(no_locks())
     }
 
+    /// Repeats on `successor` the buffered writes that this file's zone has not stored. It is called
+    /// after a split has moved the file to the zone in which `successor` is open.
+    async fn move_writes_to(&self, _successor: &dyn VolumeFile) -> Result<()> {
+        Ok(())
+    }
+
     /// Flushes the writes made through this open file and closes it. A file that is dropped instead
     /// is flushed and closed in the background.
     async fn close(self: Arc<Self>) -> Result<()>;

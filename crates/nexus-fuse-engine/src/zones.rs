@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
-use nexus_kernel::{Error, Result, Revision, Timestamp};
+use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::time::nanos;
 use nexus_types::{
     At, DirEntry, Ino, KeyPresence, NewInode, OpenMode, QuotaUse, Record, Replace, Replicated,
@@ -20,13 +20,14 @@ use nexus_types::{
 
 use crate::volume::{Caller, Name, Volume, VolumeFile};
 
-use file::MountedFile;
-use table::{Entered, Table};
+use file::{MovableFile, Opened};
+use table::{Entered, Table, ZoneId};
 
 mod file;
 mod table;
 
 /// A volume extended with the zones that are mounted in it.
+#[derive(Clone)]
 pub(crate) struct WithZones {
     home: Arc<dyn Volume>,
     caller: Option<Caller>,
@@ -61,6 +62,11 @@ impl Located {
                 .with("zone_mount", true),
         )
     }
+}
+
+/// Returns whether an error says that a zone has no such inode.
+fn is_gone(error: &Error) -> bool {
+    error.kind() == Kind::NotFound && error.fact("ino").is_some()
 }
 
 impl WithZones {
@@ -102,13 +108,65 @@ impl WithZones {
         }
     }
 
+    /// Makes a request, and repeats it if it failed because a split has moved one of its inodes.
+    async fn following<T, F, const N: usize>(
+        &self,
+        inodes: [Ino; N],
+        request: impl Fn() -> F,
+    ) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        loop {
+            self.table.move_open_files().await;
+            let before = inodes.map(|ino| (ino, self.table.place(ino)));
+            let error = match request().await {
+                Err(error) if is_gone(&error) || error.fact("zone_mount").is_some() => error,
+                result => return result,
+            };
+            if !Box::pin(self.has_any_moved(&before)).await {
+                return Err(error);
+            }
+        }
+    }
+
+    async fn has_any_moved(&self, before: &[(Ino, (ZoneId, Ino))]) -> bool {
+        for &(ino, place) in before {
+            if self.table.place(ino) == place
+                && let Err(error) = self.table.follow(ino).await
+            {
+                tracing::debug!(?error, %ino, "cannot find out whether a split has moved an inode");
+            }
+            if self.table.place(ino) != place {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn open_in_zone(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Opened> {
+        let mut it = self.inode(ino).await?;
+        if mode != OpenMode::Read || truncate {
+            it = it.for_change();
+        }
+        let file = it.volume.open(it.ino, mode, truncate).await?;
+        Ok(Opened {
+            file,
+            zone: it.zone,
+        })
+    }
+
     fn shown(&self, within: &Located, mut stat: Stat) -> Result<Stat> {
         stat.ino = self.table.shown(within.zone.as_deref(), stat.ino)?;
         Ok(stat)
     }
 
     /// Like [`shown`](Self::shown) for the inode that has `name`, and remembers a mount point.
-    fn found(&self, within: &Located, name: Name<'_>, stat: Stat) -> Result<Stat> {
+    async fn found(&self, within: &Located, name: Name<'_>, stat: Stat) -> Result<Stat> {
+        if stat.mount {
+            let zone = within.zone.as_deref();
+            Box::pin(self.table.find_splits(zone, Some(stat.revision))).await?;
+        }
         let stat = self.shown(within, stat)?;
         if stat.mount {
             self.table.add_point(stat.ino, name);
@@ -142,58 +200,88 @@ impl Volume for WithZones {
     }
 
     async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
-        let parent = self.directory(name.0).await?;
-        let stat = parent.volume.lookup((parent.ino, name.1)).await?;
-        self.found(&parent, name, stat)
+        self.following([name.0], || async {
+            let parent = self.directory(name.0).await?;
+            let stat = parent.volume.lookup((parent.ino, name.1)).await?;
+            self.found(&parent, name, stat).await
+        })
+        .await
     }
 
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        let it = self.inode(ino).await?;
-        self.shown(&it, it.volume.getattr(it.ino).await?)
+        self.following([ino], || async {
+            let it = self.inode(ino).await?;
+            self.shown(&it, it.volume.getattr(it.ino).await?)
+        })
+        .await
     }
 
     async fn stored_attributes(&self, ino: Ino) -> Result<Stat> {
-        let it = self.inode(ino).await?;
-        self.shown(&it, it.volume.stored_attributes(it.ino).await?)
+        self.following([ino], || async {
+            let it = self.inode(ino).await?;
+            self.shown(&it, it.volume.stored_attributes(it.ino).await?)
+        })
+        .await
     }
 
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
-        let it = self.inode(ino).await?.for_change();
-        self.shown(&it, it.volume.setattr(it.ino, set).await?)
+        self.following([ino], || async {
+            let it = self.inode(ino).await?.for_change();
+            self.shown(&it, it.volume.setattr(it.ino, set).await?)
+        })
+        .await
     }
 
     async fn make(&self, (parent, name): Name<'_>, new: NewInode) -> Result<Stat> {
-        let parent = self.directory(parent).await?.for_change();
-        self.shown(&parent, parent.volume.make((parent.ino, name), new).await?)
+        self.following([parent], || async {
+            let parent = self.directory(parent).await?.for_change();
+            self.shown(
+                &parent,
+                parent.volume.make((parent.ino, name), new.clone()).await?,
+            )
+        })
+        .await
     }
 
     async fn unlink(&self, (parent, name): Name<'_>) -> Result<()> {
-        let parent = self.directory(parent).await?.for_change();
-        parent.volume.unlink((parent.ino, name)).await
+        self.following([parent], || async {
+            let parent = self.directory(parent).await?.for_change();
+            parent.volume.unlink((parent.ino, name)).await
+        })
+        .await
     }
 
     async fn rmdir(&self, (parent, name): Name<'_>) -> Result<()> {
-        let parent = self.directory(parent).await?.for_change();
-        parent.volume.rmdir((parent.ino, name)).await
+        self.following([parent], || async {
+            let parent = self.directory(parent).await?.for_change();
+            parent.volume.rmdir((parent.ino, name)).await
+        })
+        .await
     }
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
-        let (source, target) = (
-            self.directory(from.0).await?.for_change(),
-            self.directory(to.0).await?,
-        );
-        source.check_same_zone(&target)?;
-        let (from, to) = ((source.ino, from.1), (target.ino, to.1));
-        source.volume.rename(from, to, replace).await
+        self.following([from.0, to.0], || async {
+            let (source, target) = (
+                self.directory(from.0).await?.for_change(),
+                self.directory(to.0).await?,
+            );
+            source.check_same_zone(&target)?;
+            let (from, to) = ((source.ino, from.1), (target.ino, to.1));
+            source.volume.rename(from, to, replace).await
+        })
+        .await
     }
 
     async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {
-        let (file, parent) = (
-            self.inode(ino).await?.for_change(),
-            self.directory(parent).await?,
-        );
-        file.check_same_zone(&parent)?;
-        self.shown(&file, file.volume.link(file.ino, (parent.ino, name)).await?)
+        self.following([ino, parent], || async {
+            let (file, parent) = (
+                self.inode(ino).await?.for_change(),
+                self.directory(parent).await?,
+            );
+            file.check_same_zone(&parent)?;
+            self.shown(&file, file.volume.link(file.ino, (parent.ino, name)).await?)
+        })
+        .await
     }
 
     async fn readdir(
@@ -203,41 +291,59 @@ impl Volume for WithZones {
         limit: usize,
         details: bool,
     ) -> Result<Vec<DirEntry>> {
-        let it = self.directory(directory).await?;
-        let mut page = it.volume.readdir(it.ino, after, limit, details).await?;
-        for entry in &mut page {
-            entry.ino = self.table.shown(it.zone.as_deref(), entry.ino)?;
-            if let Some(stat) = entry.stat.take() {
-                entry.stat = Some(self.found(&it, (directory, entry.name()), stat)?);
+        self.following([directory], || async {
+            let it = self.directory(directory).await?;
+            let mut page = it.volume.readdir(it.ino, after, limit, details).await?;
+            for entry in &mut page {
+                entry.ino = self.table.shown(it.zone.as_deref(), entry.ino)?;
+                if let Some(stat) = entry.stat.take() {
+                    entry.stat = Some(self.found(&it, (directory, entry.name()), stat).await?);
+                }
             }
-        }
-        Ok(page)
+            Ok(page)
+        })
+        .await
     }
 
     async fn parent_of(&self, ino: Ino) -> Result<Ino> {
-        let it = self.inode(ino).await?;
-        let parent = it.volume.parent_of(it.ino).await?;
-        self.table.shown(it.zone.as_deref(), parent)
+        self.following([ino], || async {
+            let it = self.inode(ino).await?;
+            let parent = it.volume.parent_of(it.ino).await?;
+            self.table.shown(it.zone.as_deref(), parent)
+        })
+        .await
     }
 
     async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
-        let it = self.directory(ino).await?;
-        it.volume.quotas(it.ino).await
+        self.following([ino], || async {
+            let it = self.directory(ino).await?;
+            it.volume.quotas(it.ino).await
+        })
+        .await
     }
 
     async fn replication(&self, ino: Ino, revision: Option<Revision>) -> Result<Replicated> {
-        let it = self.directory(ino).await?;
-        it.volume.replication(it.ino, revision).await
+        self.following([ino], || async {
+            let it = self.directory(ino).await?;
+            it.volume.replication(it.ino, revision).await
+        })
+        .await
     }
 
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
-        let it = self.inode(ino).await?;
-        it.volume.metadata_value(it.ino, key).await
+        self.following([ino], || async {
+            let it = self.inode(ino).await?;
+            it.volume.metadata_value(it.ino, key).await
+        })
+        .await
     }
 
     async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
-        let it = self.inode(ino).await?;
-        it.volume.metadata_keys(it.ino).await
+        self.following([ino], || async {
+            let it = self.inode(ino).await?;
+            it.volume.metadata_keys(it.ino).await
+        })
+        .await
     }
 
     async fn set_metadata_value(
@@ -247,27 +353,28 @@ impl Volume for WithZones {
         value: Option<Bytes>,
         must: KeyPresence,
     ) -> Result<()> {
-        let it = self.inode(ino).await?.for_change();
-        it.volume.set_metadata_value(it.ino, key, value, must).await
+        self.following([ino], || async {
+            let it = self.inode(ino).await?.for_change();
+            it.volume
+                .set_metadata_value(it.ino, key, value.clone(), must)
+                .await
+        })
+        .await
     }
 
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
-        let it = self.inode(ino).await?;
-        it.volume.versions(it.ino, limit).await
+        self.following([ino], || async {
+            let it = self.inode(ino).await?;
+            it.volume.versions(it.ino, limit).await
+        })
+        .await
     }
 
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
-        let it = self.inode(ino).await?;
-        let it = if mode == OpenMode::Read && !truncate {
-            it
-        } else {
-            it.for_change()
-        };
-        let file = it.volume.open(it.ino, mode, truncate).await?;
-        Ok(match it.zone {
-            None => file,
-            Some(zone) => Arc::new(MountedFile { file, ino, zone }),
-        })
+        let open = || self.open_in_zone(ino, mode, truncate);
+        let opened = self.following([ino], open).await?;
+        let file = MovableFile::new(self.clone(), ino, (mode, truncate), opened);
+        Ok(file)
     }
 
     async fn sync(&self) -> Result<()> {

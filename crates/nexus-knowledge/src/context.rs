@@ -2,12 +2,12 @@
 //! the order given, until a token budget is used up.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::{
-    BuildContext, BuiltContext, ContextPart, ContextSource, Recall, Recollection, SearchAnswer,
-    SearchPassages, ask,
+    BuildContext, BuiltContext, ContextPart, ContextSource, Recall, SearchAnswer, SearchPassages,
+    ask,
 };
 use nexus_fs::{At, FileKind, GlobQuery};
 use nexus_kernel::{Error, Kind, Result, Revision};
@@ -19,6 +19,10 @@ use crate::search::LIMIT_MAX;
 use crate::texts;
 use crate::{Knowledge, Requester, bounded, why};
 
+mod mounted;
+
+pub use mounted::MountedTree;
+
 const SOURCES_MAX: usize = 100;
 /// How long to wait for the index to catch up. A result that depended on the index's progress would
 /// not be reproducible.
@@ -26,11 +30,8 @@ const INDEXED_WITHIN_MS: u64 = 60_000;
 const NO_ROOM: &str = "it does not fit in the token budget";
 const REPEATED: &str = "it is already included";
 
-/// Recalls memories for the caller, including those of mounted zones.
-type Recaller = Box<dyn Fn(Recall) -> BoxFuture<'static, Result<Recollection>> + Send + Sync>;
-
 struct Builder {
-    recaller: Option<Recaller>,
+    tree: Option<Arc<dyn MountedTree>>,
     built: BuiltContext,
     /// The tokens that remain in the total budget and in the current source's budget.
     room: usize,
@@ -120,13 +121,13 @@ impl Knowledge {
         self.build_context_with(caller, ask, None).await
     }
 
-    /// Like [`build_context`](Self::build_context), but takes memories from `recaller` if it is given.
+    /// Like [`build_context`](Self::build_context), but reads mounted zones through `tree` if it is given.
     #[doc(hidden)]
     pub async fn build_context_with(
         &self,
         caller: &Requester,
         ask: BuildContext,
-        recaller: Option<Recaller>,
+        tree: Option<Arc<dyn MountedTree>>,
     ) -> Result<BuiltContext> {
         bounded("sources", Some(ask.sources.len()), 1, SOURCES_MAX)?;
         let room = bounded("tokens", ask.tokens, 8_000, Recall::TOKENS_MAX)?;
@@ -139,7 +140,7 @@ impl Knowledge {
             left_out: Vec::new(),
         };
         let mut builder = Builder {
-            recaller,
+            tree,
             built,
             room,
             room_of_source: 0,
@@ -170,6 +171,9 @@ impl Knowledge {
         revision: Revision,
         builder: &mut Builder,
     ) -> Result<()> {
+        if mounted::add(&caller.files, &source, builder).await? {
+            return Ok(());
+        }
         let ContextSource {
             glob,
             search,
@@ -241,8 +245,8 @@ impl Knowledge {
         recall: Recall,
         builder: &mut Builder,
     ) -> Result<Vec<String>> {
-        let found = match &builder.recaller {
-            Some(recaller) => recaller(recall).await?,
+        let found = match &builder.tree {
+            Some(tree) => tree.recall(recall).await?,
             None => self.recall(caller, recall).await?,
         };
         for memory in found.memories {

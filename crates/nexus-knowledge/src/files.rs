@@ -1,7 +1,6 @@
 //! File helpers that memories, playbooks, trajectories and skills share: paths, name checks,
 //! listings and conditional writes.
 
-use nexus_api::path::{below, join};
 use nexus_documents::Format;
 use nexus_fs::{At, DirEntry, FileBytes, ListOptions, Precondition, Session, Stat, WriteOptions};
 use nexus_kernel::{Error, Kind, Result};
@@ -15,17 +14,35 @@ pub(crate) const BYTES_MAX: u64 = 8 << 20;
 
 /// Returns the path of `name` in the caller's home directory, which is the first directory that the
 /// caller's key is restricted to.
-pub(crate) fn at_home(files: &Session, name: &str) -> String {
-    let mut prefixes = files.context().principal.prefixes().peekable();
-    let first = prefixes.peek().copied();
-    // `/memories` and `/skills` are shared with everyone, so prefer any other directory as the home
-    // directory.
-    let own = prefixes.find(|prefix| {
-        ["/memories", "/skills"]
-            .iter()
-            .all(|common| below(prefix, common).is_none())
-    });
-    join(own.or(first).unwrap_or("/"), name)
+pub(crate) fn at_home(files: &Session, name: &str) -> Result<String> {
+    in_zone(files, &files.context().principal.at_home(name))
+}
+
+/// Converts a path of the caller's tree to a path of this zone.
+pub(crate) fn in_zone(files: &Session, path: &str) -> Result<String> {
+    let path = files.context().principal.placement().in_zone(path);
+    path.map(str::to_owned).ok_or_else(in_another_zone)
+}
+
+pub(crate) fn in_another_zone() -> Error {
+    Error::unsupported(
+        "this request needs directories in several zones; use a key whose prefix is in one zone",
+    )
+}
+
+/// Converts a path of this zone to the form in which files refer to it, which a split does not change.
+pub(crate) fn in_tree(files: &Session, path: &str) -> String {
+    files
+        .context()
+        .principal
+        .placement()
+        .in_tree(path)
+        .into_owned()
+}
+
+/// Returns whether a path leads into another zone.
+pub(crate) async fn is_mounted(files: &Session, path: &str) -> Result<bool> {
+    Ok(files.mount_on(path, At::Latest, true).await?.is_some())
 }
 
 /// Checks that a name from a caller is a single path segment, so that it cannot refer to another

@@ -37,6 +37,8 @@ pub mod skills;
 mod texts;
 mod trajectories;
 
+#[doc(hidden)]
+pub use context::MountedTree;
 pub use lazy_embedder::LazyEmbedder;
 pub use parser::{
     PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_BYTES_VARIABLE, PARSER_TIME_MAX, parse_standard_input,
@@ -110,6 +112,8 @@ pub struct Knowledge {
     index: Arc<Index>,
     /// The directories that are registered as containing memories.
     directories: Arc<dyn ServiceRows>,
+    /// What a subzone knows about the tree around it.
+    surroundings: Arc<dyn ServiceRows>,
     /// Held from the search for a duplicate until the new memory is written.
     remembering: tokio::sync::Mutex<()>,
     /// The background tasks, or `None` after the service has been closed.
@@ -159,6 +163,10 @@ impl Knowledge {
                 .settings()
                 .rows(memories::SERVICE)
                 .expect("a zone provides service rows"),
+            surroundings: zone
+                .settings()
+                .rows(memories::SURROUNDINGS)
+                .expect("a zone provides service rows"),
             remembering: tokio::sync::Mutex::default(),
             tasks: Mutex::new(Some(JoinSet::new())),
         }
@@ -179,6 +187,7 @@ impl Knowledge {
             tasks.spawn(memories::erase_expired_periodically(
                 Arc::clone(&self.index),
                 Arc::clone(&self.directories),
+                Arc::clone(&self.surroundings),
             ));
         }
         Ok(())

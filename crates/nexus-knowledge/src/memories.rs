@@ -4,7 +4,7 @@
 //! The first path segments below such a root give a memory's scope: `agents/ID`, `users/ID`, `zone`
 //! or `global`.
 
-use nexus_api::path::{below, join};
+use nexus_api::path::join;
 use nexus_api::{
     Memory, MemoryDirectories, MemoryDirectory, MemoryPeriod, MemoryScope, MemorySource,
     RegisterMemories, UpdateMemory, personal,
@@ -12,10 +12,10 @@ use nexus_api::{
 use nexus_fs::{At, MkdirOptions, Session, Stat};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_service_api::{Expect, PrincipalKind, RowChange, Service, ServiceRows};
+use nexus_service_api::{Expect, PrincipalKind, RowChange, Service};
 use serde_json::{Value, json};
 
-use crate::files::{self, at_home, if_accessible};
+use crate::files::{self, if_accessible, in_tree, in_zone, is_mounted};
 use crate::note::{self, Facts, Note};
 use crate::personal::agent_name;
 use crate::search::rounded;
@@ -29,9 +29,11 @@ mod merge;
 mod recall;
 mod related;
 mod remember;
+mod roots;
 mod verdict;
 
 pub(crate) use forget::erase_expired_periodically;
+pub(crate) use roots::{Roots, SURROUNDINGS};
 
 /// The service whose rows list the registered directories, keyed by path.
 pub(crate) const SERVICE: Service = Service {
@@ -42,60 +44,6 @@ const NAME: &str = "memories";
 const COMMON: &str = "/memories";
 const DIRECTORIES_MAX: usize = 1_000;
 const ABOUT_BYTES_MAX: usize = 4_096;
-
-/// The root directories whose files count as memories for one caller.
-#[derive(Clone)]
-pub(crate) struct Roots(Vec<String>);
-
-impl Roots {
-    async fn of(files: &Session, registered: &dyn ServiceRows) -> Result<Self> {
-        let registered = registered
-            .list(None, DIRECTORIES_MAX)
-            .await?
-            .into_iter()
-            .map(|row| row.name);
-        // A guest's prefix is chosen in another zone, and must not turn files into memories.
-        let is_guest = files.context().principal.guest().is_some();
-        Ok(Self(
-            (!is_guest)
-                .then(|| at_home(files, NAME))
-                .into_iter()
-                .chain([COMMON.to_owned()])
-                .chain(registered)
-                .collect(),
-        ))
-    }
-
-    /// Returns `path` relative to the innermost root that contains it.
-    fn within<'p>(&self, path: &'p str) -> Option<&'p str> {
-        self.0
-            .iter()
-            .filter_map(|root| below(path, root))
-            .min_by_key(|rest| rest.len())
-    }
-
-    /// Returns the paths in `directory` below which there can be global memories.
-    fn global_in(&self, directory: &str) -> Vec<String> {
-        let overlap = |global: String| match below(directory, &global) {
-            Some(_) => Some(directory.to_owned()),
-            None => below(&global, directory).is_some().then_some(global),
-        };
-        self.0
-            .iter()
-            .filter_map(|root| overlap(join(root, "global")))
-            .collect()
-    }
-
-    fn check<'p>(&self, path: &'p str) -> Result<&'p str> {
-        self.within(path).ok_or_else(|| {
-            Error::invalid(
-                "this path is not in a memory directory; use a path below /memories, or ask \
-                 an administrator to register its directory",
-            )
-            .with("path", path.escape_debug())
-        })
-    }
-}
 
 /// Returns the scope and the owner's id for a path that is relative to a root.
 fn scope_at(within: &str) -> (MemoryScope, &str) {
@@ -122,11 +70,14 @@ struct PersonalDirectories {
 impl PersonalDirectories {
     fn of(caller: &Requester) -> Self {
         let who = &caller.files.context().principal;
+        let user = who.guest_home().map_or(&caller.user, |home| &home.user);
         let is_agent = who.kind == PrincipalKind::Agent;
         Self {
             agent: agent_name(&caller.files),
-            of_delegation: is_agent.then(|| personal::name(&who.id)),
-            user: caller.user.as_deref().map(personal::name),
+            of_delegation: is_agent.then(|| personal::name(who.placement().id_in_tree(&who.id))),
+            user: user
+                .as_deref()
+                .map(|id| personal::name(who.placement().id_in_tree(id))),
             is_agent,
         }
     }
@@ -175,9 +126,16 @@ fn memory(
     let facts = facts.with_mentions(&note.body);
     let periods = facts.periods(Some(written)).into_iter();
     let text = |value: &Value| value.as_str().map(str::to_owned);
+    let author = |actor: &str| match actor.split_once(':') {
+        Some((kind @ ("user" | "agent"), id)) => {
+            format!("{kind}:{}", roots.placement.id_in_zone(id))
+        }
+        _ => actor.to_owned(),
+    };
+    let successor = note.front.get("superseded_by").and_then(Value::as_str);
     let source = |one: &Value| {
         Some(MemorySource {
-            by: text(&one["by"])?,
+            by: author(one["by"].as_str()?),
             time: note::time(&one["time"])?,
             source: text(&one["source"]),
             wording: text(&one["wording"]),
@@ -205,7 +163,8 @@ fn memory(
         sources: note.list("sources").iter().filter_map(source).collect(),
         valid_from: facts.valid_from(written),
         valid_until: facts.valid_until(),
-        superseded_by: note.front.get("superseded_by").and_then(text),
+        superseded_by: successor
+            .map(|path| roots.placement.in_zone(path).unwrap_or(path).to_owned()),
         forget_after: facts.forget_after(),
         score: None,
         mount: None,
@@ -233,7 +192,12 @@ fn living(text: Option<&str>, now: Timestamp) -> Result<Note> {
 #[compile_once]
 impl Knowledge {
     async fn roots(&self, files: &Session) -> Result<Roots> {
-        Roots::of(files, &*self.directories).await
+        Roots::of(
+            Some(&*files.context().principal),
+            &*self.directories,
+            &*self.surroundings,
+        )
+        .await
     }
 
     fn new_memory_name(&self) -> String {
@@ -272,28 +236,19 @@ impl Knowledge {
     ) -> Result<String> {
         name.split('/')
             .try_for_each(|name| files::check_name("name", name))?;
-        let reaches_all = caller
-            .files
-            .context()
-            .principal
-            .prefixes()
-            .any(|prefix| prefix == COMMON);
-        let usual = || {
-            if reaches_all {
-                COMMON.to_owned()
-            } else {
-                at_home(&caller.files, NAME)
-            }
-        };
-        let root = directory.map_or_else(usual, str::to_owned);
-        Ok(join(
-            &root,
-            &format!(
-                "{}/{}.md",
-                PersonalDirectories::of(caller).directory(scope)?,
-                name.trim_end_matches(".md")
+        let files = &caller.files;
+        let root = directory.map_or_else(
+            || files.context().principal.memory_directory(),
+            |it| in_tree(files, it),
+        );
+        let scope = PersonalDirectories::of(caller).directory(scope)?;
+        in_zone(
+            files,
+            &join(
+                &root,
+                &format!("{scope}/{}.md", name.trim_end_matches(".md")),
             ),
-        ))
+        )
     }
 
     /// Changes a memory's state, importance or pinned flag. See [`UpdateMemory`].
@@ -363,7 +318,7 @@ impl Knowledge {
             )
             .await?;
         let (path, _) = files.locate(&ask.path, At::Latest).await?;
-        if path == "/" {
+        if in_tree(files, &path) == "/" {
             return Err(Error::invalid(
                 "the root directory cannot hold memories, because every file could then \
                  be erased for good; choose a subdirectory",
@@ -384,7 +339,9 @@ impl Knowledge {
         path: &str,
     ) -> Result<MemoryDirectories> {
         files.check_administers().await?;
-        let path = path.trim_end_matches('/');
+        let path = Some(path.trim_end_matches('/'))
+            .filter(|it| !it.is_empty())
+            .unwrap_or("/");
         if self.directories.get(path).await?.is_none() {
             return Err(
                 Error::not_found("this directory is not registered for memories")
@@ -419,7 +376,11 @@ impl Knowledge {
         let mut directories = Vec::new();
         let sees_all = files.check_administers().await.is_ok();
         for row in self.directories.list(None, DIRECTORIES_MAX).await? {
-            if sees_all || if_accessible(files.stat(&row.name, At::Latest).await)?.is_some() {
+            // The router checks whether the caller sees a directory that was split off.
+            if sees_all
+                || is_mounted(files, &row.name).await?
+                || if_accessible(files.stat(&row.name, At::Latest).await)?.is_some()
+            {
                 let about: Value = serde_json::from_slice(&row.value).unwrap_or_default();
                 let [name, description] =
                     ["name", "description"].map(|field| about[field].as_str().map(str::to_owned));

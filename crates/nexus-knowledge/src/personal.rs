@@ -4,7 +4,7 @@
 use nexus_api::personal::{self, AGENTS, USERS};
 use nexus_fs::{At, FileKind, Session};
 use nexus_kernel::{Error, Result};
-use nexus_service_api::PrincipalKind;
+use nexus_service_api::{PrincipalKind, guest};
 
 use crate::files::if_accessible;
 
@@ -12,12 +12,17 @@ use crate::files::if_accessible;
 /// has one too.
 pub(crate) fn agent_name(files: &Session) -> String {
     let who = &files.context().principal;
+    let placement = who.placement();
+    let id = placement.id_in_tree(&who.id);
     // A delegated agent's id ends with its key's id, which changes with each delegation, so that
     // suffix is dropped.
-    match files.delegator().zip(who.id.rsplit_once('~')) {
-        Some((from, (agent, _))) => personal::delegated_name(agent, &from.actor()),
-        None if who.kind == PrincipalKind::Agent => personal::name(&who.id),
-        None => personal::name(&who.actor()),
+    match files.delegator().zip(id.rsplit_once('~')) {
+        Some((from, (agent, _))) => personal::delegated_name(
+            agent,
+            &format!("{}:{}", from.kind.as_str(), placement.id_in_tree(&from.id)),
+        ),
+        None if who.kind == PrincipalKind::Agent => personal::name(id),
+        None => personal::name(&who.actor_in_tree()),
     }
 }
 
@@ -25,9 +30,18 @@ pub(crate) fn agent_name(files: &Session) -> String {
 pub(crate) fn own_directory(files: &Session) -> String {
     let who = &files.context().principal;
     match who.kind {
-        PrincipalKind::User => format!("{USERS}/{}", personal::name(&who.id)),
+        PrincipalKind::User => format!(
+            "{USERS}/{}",
+            personal::name(who.placement().id_in_tree(&who.id))
+        ),
         _ => format!("{AGENTS}/{}", agent_name(files)),
     }
+}
+
+/// Returns whether the caller is from another cluster, and so may not use this node's language model.
+pub(crate) fn is_from_peer(files: &Session) -> bool {
+    let who = &files.context().principal;
+    who.guest().is_some() && who.id.contains(&format!("@{}", guest::PEER))
 }
 
 /// Refuses to write to a personal directory through a symbolic link, because anyone could have

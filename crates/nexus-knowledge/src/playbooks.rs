@@ -239,7 +239,7 @@ impl ParsedPlaybook {
 
 fn path_of(files: &Session, name: &str) -> Result<String> {
     check_name("name", name)?;
-    Ok(at_home(files, &format!("{DIRECTORY}/{name}.md")))
+    at_home(files, &format!("{DIRECTORY}/{name}.md"))
 }
 
 fn playbook(name: &str, path: String, text: &str, version: u64) -> Playbook {
@@ -310,7 +310,7 @@ pub async fn get(files: &Session, name: &str) -> Result<Playbook> {
 #[compile_once]
 pub async fn list(files: &Session) -> Result<Playbooks> {
     let (entries, mut playbooks) = (
-        files::entries(files, &at_home(files, DIRECTORY)).await?,
+        files::entries(files, &at_home(files, DIRECTORY)?).await?,
         Vec::new(),
     );
     let names = entries

@@ -13,7 +13,7 @@ use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
 use nexus_ranking::{Analyzer, Candidate, DigestBuilder, Name, Query, Wanted, rank};
 
-use crate::files::{self, at_home, if_accessible};
+use crate::files::{self, if_accessible, in_another_zone, in_tree};
 use crate::run_blocking;
 use crate::search::LIMIT_MAX;
 
@@ -29,6 +29,7 @@ use package::{MAIN, Package};
 
 const OF_WORKSPACE: &str = ".agents/skills";
 const SHARED: &str = "/skills/shared";
+const SYSTEM: &str = "/skills/system";
 /// The maximum number of direct and indirect dependencies of a skill.
 const NEEDED_MAX: usize = 64;
 
@@ -45,24 +46,30 @@ impl<'f> Tiers<'f> {
         Self {
             files,
             workspace: workspace.map_or_else(
-                || at_home(files, OF_WORKSPACE),
-                |workspace| join(workspace, OF_WORKSPACE),
+                || files.context().principal.at_home(OF_WORKSPACE),
+                |workspace| in_tree(files, &join(workspace, OF_WORKSPACE)),
             ),
         }
     }
 
-    fn directory(&self, tier: SkillTier) -> &str {
-        match tier {
-            SkillTier::Workspace => &self.workspace,
-            SkillTier::Shared => SHARED,
-            SkillTier::System => "/skills/system",
-        }
+    /// Returns the directory of a tier, unless it is outside this subzone.
+    fn directory(&self, tier: SkillTier) -> Option<&str> {
+        self.files
+            .context()
+            .principal
+            .placement()
+            .in_zone(match tier {
+                SkillTier::Workspace => self.workspace.as_str(),
+                SkillTier::Shared => SHARED,
+                SkillTier::System => SYSTEM,
+            })
     }
 
     fn tier_of(&self, path: &str) -> Option<SkillTier> {
         Self::ALL.into_iter().find(|tier| {
-            path.rsplit_once('/')
-                .is_some_and(|(above, _)| above == self.directory(*tier))
+            path.rsplit_once('/').is_some_and(|(above, _)| {
+                Some(above) == self.directory(*tier).map(|it| it.trim_end_matches('/'))
+            })
         })
     }
 
@@ -81,7 +88,7 @@ impl<'f> Tiers<'f> {
         Self::ALL
             .into_iter()
             .filter(|tier| only.is_none_or(|only| only == *tier))
-            .map(|tier| self.directory(tier))
+            .filter_map(|tier| self.directory(tier))
             .collect()
     }
 
@@ -117,6 +124,10 @@ impl<'f> Tiers<'f> {
                 .warnings
                 .push(match self.find_dependency(&skill.path, name).await {
                     Ok(Some(_)) => continue,
+                    Ok(None) if self.files.context().principal.guest().is_some() => format!(
+                        "the dependency `{name}` was not found in the skill's own zone; check that \
+                         it is among the listed skills"
+                    ),
                     Ok(None) => format!(
                         "the dependency `{name}` was not found among the skills; install it, or \
                      name it under `compatibility` if it is a package"
@@ -165,7 +176,10 @@ impl<'f> Tiers<'f> {
         let mut steps = Vec::new();
         for package in &mut packages {
             package.check()?;
-            package.path = join(self.directory(tier), package.name());
+            package.path = join(
+                self.directory(tier).ok_or_else(in_another_zone)?,
+                package.name(),
+            );
             if self.files.exists(&package.path, At::Latest).await? {
                 if !replace {
                     return Err(Error::already_exists(
@@ -203,7 +217,7 @@ impl<'f> Tiers<'f> {
         let reachable = Self::ALL
             .into_iter()
             .skip_while(|other| *other != tier)
-            .map(|tier| self.directory(tier));
+            .filter_map(|tier| self.directory(tier));
         self.complete(&mut packages, &reachable.collect::<Vec<_>>())
             .await?;
         let (steps, packages) = self.placing(packages, tier, replace).await?;
@@ -295,7 +309,7 @@ pub async fn locate_file(
     file: &str,
 ) -> Result<Option<String>> {
     let tiers = Tiers::of(files, None);
-    let Some(path) = tiers.find_in(name, vec![tiers.directory(tier)]).await? else {
+    let Some(path) = tiers.find_in(name, tiers.directories(Some(tier))).await? else {
         return Ok(None);
     };
     let (mut package, at) = Package::list(files, path).await?;

@@ -28,13 +28,13 @@ const EVENT_BYTES_MAX: usize = 256 << 10;
 /// A listing examines at most this many of the newest trajectories.
 const LOOKED_AT_MAX: usize = 10_000;
 
-fn own(files: &Session) -> String {
+fn own(files: &Session) -> Result<String> {
     at_home(files, &format!("{DIRECTORY}/{}", own_directory(files)))
 }
 
 /// Returns every trajectory directory that is visible to the caller.
 async fn directories(files: &Session) -> Result<Vec<String>> {
-    let root = at_home(files, DIRECTORY);
+    let root = at_home(files, DIRECTORY)?;
     let mut all = Vec::new();
     for group in [USERS, AGENTS] {
         let entries = files::entries(files, &join(&root, group)).await?;
@@ -50,7 +50,7 @@ async fn directories(files: &Session) -> Result<Vec<String>> {
 async fn path_of(files: &Session, id: &str) -> Result<String> {
     check_name("id", id)?;
     let path_in = |directory: &str| format!("{directory}/{id}{EXTENSION}");
-    let own = path_in(&own(files));
+    let own = path_in(&own(files)?);
     if if_accessible(files.stat(&own, At::Latest).await)?.is_none() {
         for directory in directories(files).await? {
             let path = path_in(&directory);
@@ -69,7 +69,7 @@ async fn read(files: &Session, id: &str, path: &str) -> Result<Trajectory> {
 fn line(files: &Session, event: TrajectoryEvent) -> Result<String> {
     check_fraction("score", event.score)?;
     let event = TrajectoryEvent {
-        by: Some(files.context().principal.actor()),
+        by: Some(files.context().principal.actor_in_tree()),
         time: Some(files.now()),
         ..event
     };
@@ -153,7 +153,7 @@ impl Knowledge {
             text: Some(ask.task),
             ..TrajectoryEvent::default()
         };
-        let directory = own(files);
+        let directory = own(files)?;
         check_no_link(files, &directory).await?;
         let (path, text) = (format!("{directory}/{id}{EXTENSION}"), line(files, start)?);
         files

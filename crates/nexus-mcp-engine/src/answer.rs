@@ -32,12 +32,18 @@ impl From<Answer> for CallToolResult {
 }
 
 /// Adds how far a tool's changes have been replicated, unless their zone is strong.
-pub(crate) fn with_replication(
+pub(crate) fn with_notes(
     mut result: CallToolResult,
-    level: Option<ReplicationLevel>,
+    notes: &nexus_dispatch::Notes,
 ) -> CallToolResult {
-    if let Some(level) = level.map(ReplicationLevel::as_str) {
+    if let Some(level) = notes.level().map(ReplicationLevel::as_str) {
         let note = format!("[replication: {level}; other copies may not have this change yet]");
+        result.content.push(ContentBlock::text(note));
+    }
+    let left_out = notes.left_out.take();
+    if !left_out.is_empty() {
+        let note =
+            format!("[mounted zones are not included: {left_out:?}; name each by its own path]");
         result.content.push(ContentBlock::text(note));
     }
     result

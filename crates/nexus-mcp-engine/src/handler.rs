@@ -17,7 +17,7 @@ use rmcp::model::{
 use rmcp::service::{RequestContext, SubscriptionContext};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 
-use crate::answer::{refusal, with_replication};
+use crate::answer::{refusal, with_notes};
 use crate::conversations::Conversations;
 use crate::files::Files;
 use crate::operations::Operations;
@@ -151,7 +151,7 @@ impl ServerHandler for Handler {
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         let (mut call, name) = (self.call(&context)?, &request.name);
-        let replication = call.files.0.note_replication();
+        let notes = call.files.0.take_notes();
         let arguments = request.arguments.unwrap_or_default();
         let work = if let Some(run) = self.profile.find(name) {
             run(&call, arguments)
@@ -171,7 +171,7 @@ impl ServerHandler for Handler {
             operations.failed(call.files.context(), name, error);
         }
         let answer = match answer {
-            Ok(answer) => with_replication(answer, replication.level()),
+            Ok(answer) => with_notes(answer, &notes),
             Err(error) => {
                 let paths = std::mem::take(&mut *call.paths.lock());
                 refusal(&lookalike::with_hint(&call.files, &paths, error).await)

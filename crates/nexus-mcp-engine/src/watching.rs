@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 
 use futures::stream::{BoxStream, select_all};
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future, stream};
 use nexus_api::quoting::literal_glob;
+use nexus_api::{WatchTree, ask};
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::Watch;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use parking_lot::Mutex;
 use rmcp::model::ResourceUpdatedNotificationParam;
 use rmcp::service::SubscriptionContext;
@@ -19,6 +20,9 @@ use crate::resources;
 /// The maximum number of subscriptions for one MCP connection, or for one request of a stateless
 /// protocol version.
 pub(crate) const WATCHED_MAX: usize = 64;
+
+/// How many waiting commits of several zones make one notification.
+const COMMITS_AT_ONCE: usize = 1024;
 
 /// The subscriptions of one MCP connection. They end when the connection ends.
 #[derive(Default)]
@@ -90,11 +94,38 @@ async fn changes(files: &ZoneClient, uri: String) -> Result<BoxStream<'static, S
     // A watch without patterns reports every change.
     let mut watch = Watch::default();
     watch.query.patterns = Vec::from_iter((path != "/").then(|| literal_glob(&path)));
+    let mut files = files.clone();
+    let notes = files.take_notes();
     let feed = files.call(watch).await?;
-    // The feed ends when the key is no longer valid or the zone is closed.
-    let batches = stream::unfold((feed, uri), |(mut feed, uri)| async {
-        feed.next().await.ok()?;
-        Some((uri.clone(), (feed, uri)))
-    });
-    Ok(batches.boxed())
+    let changes = match notes.left_out.take().is_empty() {
+        false => across_mounts(&files, path, None).await?,
+        // The feed ends when the key is no longer valid, or the zone is closed or split.
+        true => stream::unfold(Some((feed, files, path)), |state| async move {
+            let (mut feed, files, path) = state?;
+            match feed.next().await {
+                Ok(_) => Some((stream::iter([()]).boxed(), Some((feed, files, path)))),
+                Err(error) if error.kind() == Kind::Unavailable => {
+                    let after = Some(feed.position().whole_until().0);
+                    Some((across_mounts(&files, path, after).await.ok()?, None))
+                }
+                Err(_) => None,
+            }
+        })
+        .flatten()
+        .boxed(),
+    };
+    Ok(changes.map(move |()| uri.clone()).boxed())
+}
+
+/// A notification cannot name what it leaves out, so every mount is followed.
+async fn across_mounts(
+    files: &ZoneClient,
+    path: String,
+    after: Option<u64>,
+) -> Result<BoxStream<'static, ()>> {
+    let path = Some(path);
+    let events = files.stream(ask!(WatchTree { path, after })).await?;
+    let commits =
+        events.filter_map(|event| future::ready(event.ok().and_then(|it| it.record).map(drop)));
+    Ok(commits.ready_chunks(COMMITS_AT_ONCE).map(drop).boxed())
 }

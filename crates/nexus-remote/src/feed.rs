@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use nexus_client::{At, Client, LogQuery, WatchQuery};
+use nexus_client::{At, Client, LeftOut, LogQuery, WatchQuery};
 use nexus_kernel::{Kind, Result, Revision};
 use nexus_types::Record;
 
@@ -14,7 +14,8 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(200);
 /// Streams every commit after a revision, resuming after the node has been unavailable.
 pub(crate) fn changes(client: Client, after: Revision) -> BoxStream<'static, Result<Record>> {
     let feed = Feed {
-        client,
+        // Each mounted zone has a feed of its own.
+        client: client.noting_left_out(LeftOut::default()),
         after,
         records: None,
         is_lost: false,

@@ -242,6 +242,19 @@ impl WriteAheadLog {
         self.has = 0;
     }
 
+    /// Returns whether the node had received no entry when it lost the handle.
+    pub(crate) fn was_all_unsent(&self) -> bool {
+        self.had + self.in_doubt == 0
+    }
+
+    /// Empties the log. Returns the writes after the acknowledged ones and the next `applied`.
+    pub(crate) fn take_rest(&mut self, applied: usize) -> Vec<Piece> {
+        let mut taken = std::mem::take(self);
+        self.sequence = taken.sequence;
+        let rest = taken.entries.iter_mut().skip(taken.has).skip(applied);
+        rest.map(Entry::piece).collect()
+    }
+
     /// Records that the node has lost the handle. The unflushed entries must be resent, with new
     /// sequence numbers.
     pub(crate) fn lost(&mut self) {

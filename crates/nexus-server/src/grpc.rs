@@ -52,10 +52,10 @@ type Answers<T> = BoxStream<'static, Result<T, Status>>;
 /// Adds the methods that are not in the operation table. Each line gives the kind of call, the
 /// codec, the maximum message size and the handler.
 macro_rules! methods {
-    ($router:expr; $($name:literal: $kind:ident, $codec:expr, $bytes_max:expr, $handler:path;)*) => {
+    ($router:expr; $($name:literal: $kind:ident, $codec:expr, $bytes_max:expr, $handler:path $(, $reply:path)?;)*) => {
         $router$(.route(concat!("/nexus.v1.", $name), any(
             |Extension(shared): Extension<Shared>, request: http::Request<Body>| async move {
-                let service = tower::service_fn(|message| $handler(shared.clone(), message).map(reply));
+                let service = tower::service_fn(|message| $handler(shared.clone(), message).map(reply)$(.map($reply))?);
                 let mut server = server(&shared, $codec, $bytes_max);
                 let response = server.$kind(service, request).boxed();
                 response.await.map(Body::new)
@@ -68,7 +68,7 @@ pub(crate) fn router(table: &'static [Served]) -> Router {
     let router = methods! { operations::router(table);
         "Files/Read": server_streaming, ProstCodec::default(), usize::MAX, content::read;
         "Files/Write": client_streaming, ProstCodec::default(), usize::MAX, content::write;
-        "Files/Watch": server_streaming, Encoded, FEW_NAMES_BYTES_MAX, watch::watch;
+        "Files/Watch": server_streaming, Encoded, FEW_NAMES_BYTES_MAX, watch::watch, watch::naming_left_out;
         "Inodes/ShareMemory": unary, ProstCodec::default(), FEW_NAMES_BYTES_MAX, shared_memory::share;
         "Inodes/ReadShared": unary, ProstCodec::default(), FEW_NAMES_BYTES_MAX, shared_memory::read;
         "Inodes/WriteShared": unary, ProstCodec::default(), FEW_NAMES_BYTES_MAX, shared_memory::write;

@@ -168,7 +168,11 @@ impl Feed for Pausing {
     async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
         let before = self.position();
         let batch = self.feed.next_within(wait.min(QUIET)).await?;
-        if batch.is_some() || self.position() != before || wait < QUIET {
+        if batch.is_some()
+            || self.position() != before
+            || wait < QUIET
+            || !self.feed.is_of_own_zone()
+        {
             return Ok(batch);
         }
         self.state

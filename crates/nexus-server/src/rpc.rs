@@ -91,12 +91,13 @@ async fn handle(
         bearer,
         is_cached,
     };
-    let replication = call.zone.note_replication();
-    let response = match nexus_jsonrpc::run(&call, &request).await {
+    let notes = call.zone.take_notes();
+    let mut response = match nexus_jsonrpc::run(&call, &request).await {
         Ok(reply) => answer(request.id, reply),
         Err(error) => refusal(request.id, &error),
     };
-    let header = replication
+    notes.left_out.write_to(response.headers_mut());
+    let header = notes
         .level()
         .map(|it| [(protocol::REPLICATION_HEADER, it.as_str())]);
     (header, response).into_response()

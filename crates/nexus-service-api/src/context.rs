@@ -7,6 +7,7 @@ use nexus_kernel::{Error, Result, Timestamp};
 
 use crate::{Fence, Guest};
 
+use nexus_api::personal::{Home, Placement};
 pub use nexus_api::{PrincipalKind, Rights};
 
 /// Everything a request carries besides its arguments. Cheap to clone.
@@ -100,6 +101,7 @@ pub struct Revocation {
     /// The terms of a guest's visit, which end with the mount. They are kept here because
     /// [`Principal`] is a released struct, and cannot gain a field.
     guest: Option<Arc<Guest>>,
+    pub(crate) home: Option<Arc<(Placement, Home)>>,
 }
 
 impl Revocation {
@@ -155,6 +157,7 @@ impl Principal {
         let revocation = Revocation {
             is_revoked: Arc::default(),
             guest: Some(Arc::new(guest)),
+            home: None,
         };
         Self { revocation, ..self }
     }

@@ -28,6 +28,7 @@ mod fence;
 pub mod guest;
 #[doc(hidden)]
 pub mod helpers;
+mod home;
 mod keys;
 mod models;
 mod outbound;

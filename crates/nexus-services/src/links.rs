@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use nexus_api::{CreatePublicLink, Grant, PublicLink, ROOT_ZONE, Role};
+use async_trait::async_trait;
+use nexus_api::{CreatePublicLink, Grant, LinkCheck, LinkTarget, PublicLink, ROOT_ZONE, Role};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, Rights, Service};
@@ -22,6 +23,17 @@ const ID_DIGITS: usize = 12;
 /// A limit for each creator, so that no creator can exhaust the zone's limit.
 const LINKS_OF_A_MAKER_MAX: usize = 1_000;
 
+/// The number of restricted directories that the creator of a link is warned of by name.
+const NAMED_MAX: usize = 10;
+
+/// The files that links can show. [`Links`] itself knows only those of its own zone.
+#[doc(hidden)]
+#[async_trait]
+pub trait LinkTargets: Send + Sync {
+    /// Describes what a link to `path` shows.
+    async fn find(&self, who: &Context, path: &str, check: LinkCheck) -> Result<LinkTarget>;
+}
+
 /// The public links of a zone.
 #[derive(nexus_macros::SendSync)]
 pub struct Links {
@@ -37,6 +49,9 @@ pub(crate) struct Link {
     /// The creator of the linked file or directory. The link does not show anything that a third
     /// party later puts in its place.
     shown_maker: String,
+    /// The mounts of other owners that the path led through. A later mount ends the link.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    borders: Vec<String>,
     voucher: Voucher,
     token_hash: String,
     password_hash: Option<String>,
@@ -82,7 +97,18 @@ impl Links {
     /// `PermissionDenied` if the caller is not an owner of the path. `InvalidArgument` for an
     /// expiry in the past or a short password.
     pub async fn create(&self, who: &Context, ask: CreatePublicLink) -> Result<PublicLink> {
-        let place = self.shares.owned(who, &ask.path).await?;
+        self.create_in(self, who, ask).await
+    }
+
+    /// Like [`create`](Self::create), in a tree with mounts.
+    #[doc(hidden)]
+    pub async fn create_in(
+        &self,
+        tree: &dyn LinkTargets,
+        who: &Context,
+        ask: CreatePublicLink,
+    ) -> Result<PublicLink> {
+        let target = tree.find(who, &ask.path, LinkCheck::Owner).await?;
         let voucher = self.people.voucher(&who.principal);
         let voucher = voucher.ok_or_else(|| {
             Error::denied("creating a link requires a key or an account of the same zone")
@@ -90,15 +116,21 @@ impl Links {
         if ask.until.is_some_and(|end| end <= self.people.now()) {
             return Err(Error::invalid("a link's expiry must be in the future"));
         }
-        let warnings = self.shares.shown_by_link(who, &place).await?;
+        let warnings = warn_of(
+            &tree
+                .find(who, &target.path, LinkCheck::Exposure)
+                .await?
+                .restricted,
+        );
         let all = self.links.all();
         if let Some((id, _)) = all.iter().find(|(_, link)| self.has_expired(link)) {
             self.links.remove(&Context::system(), id).await?;
         }
         let token = random_text(&*self.people.parts().entropy);
         let link = Link {
-            shown_maker: self.shares.maker_of(&place),
-            path: place.path,
+            shown_maker: self.shares.maker_behind(&target.maker),
+            path: target.path,
+            borders: target.borders,
             maker: who.principal.actor(),
             voucher,
             token_hash: blake3::hash(token.as_bytes()).to_string(),
@@ -158,8 +190,21 @@ impl Links {
     ///
     /// `NotFound` unless the caller created the link or owns its path.
     pub async fn revoke(&self, who: &Context, id: &str) -> Result<PublicLink> {
+        self.revoke_in(self, who, id).await
+    }
+
+    /// Like [`revoke`](Self::revoke), in a tree with mounts.
+    #[doc(hidden)]
+    pub async fn revoke_in(
+        &self,
+        tree: &dyn LinkTargets,
+        who: &Context,
+        id: &str,
+    ) -> Result<PublicLink> {
         let link = self.links.find(id)?;
-        if !is_theirs(&who.principal, &link) && self.shares.owned(who, &link.path).await.is_err() {
+        if !is_theirs(&who.principal, &link)
+            && tree.find(who, &link.path, LinkCheck::Owner).await.is_err()
+        {
             return Err(Register::<Link>::missing(id));
         }
         self.links.remove(who, id).await?;
@@ -174,6 +219,17 @@ impl Links {
     /// `NotFound` if the link is invalid for any reason. `Unauthenticated` if its password is
     /// missing or wrong.
     pub async fn follow(&self, token: &str, password: Option<String>) -> Result<(String, Context)> {
+        self.follow_in(self, token, password).await
+    }
+
+    /// Like [`follow`](Self::follow), in a tree with mounts.
+    #[doc(hidden)]
+    pub async fn follow_in(
+        &self,
+        tree: &dyn LinkTargets,
+        token: &str,
+        password: Option<String>,
+    ) -> Result<(String, Context)> {
         let gone = || {
             Error::not_found(
                 "this link is incomplete, expired or revoked; ask the sender for a new link",
@@ -192,9 +248,11 @@ impl Links {
         let maker = self.people.bearer(&link.voucher).ok_or_else(gone)?;
         let prefix = link.prefix().map(str::to_owned);
         let reader = Context::new(Arc::new(Principal { prefix, ..maker }));
-        match self.shares.owned(&reader, &link.path).await {
-            Ok(place)
-                if [&link.maker, &link.shown_maker].contains(&&self.shares.maker_of(&place)) =>
+        match tree.find(&reader, &link.path, LinkCheck::Owner).await {
+            Ok(target)
+                if target.borders == link.borders
+                    && [&link.maker, &link.shown_maker]
+                        .contains(&&self.shares.maker_behind(&target.maker)) =>
             {
                 Ok((link.path.clone(), reader))
             }
@@ -247,6 +305,25 @@ impl Links {
             .filter(|(_, link)| is_meant(link) && !self.has_expired(link));
         meant.map(|(id, link)| describe(id, link)).collect()
     }
+}
+
+#[async_trait]
+impl LinkTargets for Links {
+    async fn find(&self, who: &Context, path: &str, check: LinkCheck) -> Result<LinkTarget> {
+        self.shares.link_target(who, path, check).await
+    }
+}
+
+fn warn_of(restricted: &[String]) -> Vec<String> {
+    let named = restricted.iter().take(NAMED_MAX).map(|path| {
+        format!(
+            "{path} is restricted, but can now be read by anyone who has the link; use `nexus \
+             links revoke` to end this"
+        )
+    });
+    let more = restricted.len().saturating_sub(NAMED_MAX);
+    let others = (more > 0).then(|| format!("the same applies to {more} more directories"));
+    named.chain(others).collect()
 }
 
 impl Link {

@@ -10,7 +10,7 @@ use nexus_api::{
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::{Authorizer, Context};
-use nexus_store_api::{Cell, QueryLimits, RecordSource, RecordStore, tables};
+use nexus_store_api::{Cell, ExtraRows, QueryLimits, RecordSource, RecordStore, tables};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
@@ -84,8 +84,9 @@ impl Records {
     ///
     /// `Unavailable` if the tables do not catch up in time, and the errors of
     /// [`RecordStore::query`].
-    pub async fn ask(&self, who: &Context, ask: AskSql) -> Result<SqlAnswer> {
+    pub async fn ask(&self, who: &Context, mut ask: AskSql) -> Result<SqlAnswer> {
         administer(&*self.authorizer, who).await?;
+        let extra = take_mounted_rows(&mut ask);
         let (sql, limits) = checked(&ask)?;
         let wanted = if ask.stale {
             Revision::ZERO
@@ -105,7 +106,7 @@ impl Records {
             )
             .with("questions_max", QUERIES_MAX)
         })?;
-        let found = store.query(sql, limits).await?;
+        let found = store.query_with(sql, extra, limits).await?;
         let rows = found.rows.into_iter();
         Ok(SqlAnswer {
             columns: found.columns,
@@ -266,6 +267,23 @@ fn time(timeout_ms: Option<u64>) -> Result<Duration> {
         );
     }
     Ok(time)
+}
+
+fn take_mounted_rows(ask: &mut AskSql) -> ExtraRows {
+    let cell = |value| match value {
+        SqlValue::Null => Cell::Null,
+        SqlValue::Integer(number) => Cell::Integer(number),
+        SqlValue::Real(number) => Cell::Real(number),
+        SqlValue::Text(text) => Cell::Text(text),
+    };
+    let extra = ask.mounted_rows.drain(..).filter_map(|(name, rows)| {
+        let table = tables::ALL.iter().find(|table| table.name == name)?;
+        let rows = rows
+            .into_iter()
+            .map(|row| Vec::from_iter(row.into_iter().map(cell)));
+        Some((*table, Vec::from_iter(rows)))
+    });
+    extra.collect()
 }
 
 fn value(cell: Cell) -> SqlValue {

@@ -16,16 +16,20 @@ mod grant_ancestors;
 mod groups;
 mod guests;
 mod hard_links;
+mod link_targets;
+mod mount_points;
 mod names;
 mod namespaces;
 mod new_readers;
 mod personal;
+mod placement;
 mod provisioned;
 mod relation_store;
 mod relations;
 mod run_forks;
 mod shares;
 mod splitting;
+mod subzones;
 mod table;
 
 pub use authorizer::SharingAuthorizer;
@@ -33,5 +37,7 @@ pub use guests::OPERATORS;
 #[doc(inline)]
 pub use nexus_service_api::entities::{Entity, Namespace, Relationship};
 pub use shares::Shares;
+#[doc(hidden)]
+pub use shares::Surroundings;
 pub use splitting::SplitRoles;
 pub use table::TABLE;

@@ -59,8 +59,8 @@ pub use managed::{Managed, Metric, MetricValue};
 pub use parts::Parts;
 pub use progress::{Attempts, Progress, run_to_completion};
 pub use records::{
-    CLAIM_EVERY, Cell, Claim, Edit, Fit, Mark, QueryLimits, RecordSource, RecordStore, Rows,
-    ServiceTable, Update, tables,
+    CLAIM_EVERY, Cell, Claim, Edit, ExtraRows, Fit, Mark, QueryLimits, RecordSource, RecordStore,
+    Rows, ServiceTable, Update, tables,
 };
 pub use tokens::AccessTokens;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_kernel::{Error, Result, Revision, Timestamp};
 
 pub mod tables;
 
@@ -50,6 +50,21 @@ pub trait RecordStore: Send + Sync + 'static {
     /// `InvalidArgument` if the SQL is invalid or not read-only, `LimitExceeded` if it takes too
     /// long, and `Unavailable` if the database is unreachable.
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows>;
+
+    /// Like [`query`](Self::query), as if the tables also had the `extra` rows. Those must not outlast the
+    /// query, or be visible to another.
+    ///
+    /// # Errors
+    ///
+    /// As `query`. By default, `Unsupported` if there are extra rows.
+    async fn query_with(&self, sql: &str, extra: ExtraRows, limits: QueryLimits) -> Result<Rows> {
+        if extra.is_empty() {
+            return self.query(sql, limits).await;
+        }
+        Err(Error::unsupported(
+            "this record store cannot include mounted zones in a query; use --no-mounts",
+        ))
+    }
 
     /// Checks that the store can work, without changing anything.
     ///
@@ -245,6 +260,9 @@ impl<T: Into<Self>> From<Option<T>> for Cell {
         value.map_or(Self::Null, T::into)
     }
 }
+
+/// Rows that are added to tables for one query. Each has a cell for every column.
+pub type ExtraRows = Vec<(&'static Table, Vec<Vec<Cell>>)>;
 
 /// The resource limits of a query.
 #[derive(Clone, Copy, Debug)]

@@ -30,12 +30,24 @@ impl InoAllocator {
         }
         Ok(block.next().expect("a reserved block is not empty"))
     }
+
+    /// Never allocates a number below `least` from now on.
+    pub async fn skip_to(&self, metastore: &dyn Metastore, least: u64) -> Result<()> {
+        let mut block = self.block.lock().await;
+        *block = reserve_from(metastore, least).await?;
+        Ok(())
+    }
 }
 
 /// Reserves the next block. `Relaxed` is enough: a crash that loses the reservation also loses
 /// every later commit, including all uses of its numbers.
 #[nexus_macros::declare_send]
 pub async fn reserve(metastore: &dyn Metastore) -> Result<Range<u64>> {
+    reserve_from(metastore, 0).await
+}
+
+#[nexus_macros::declare_send]
+async fn reserve_from(metastore: &dyn Metastore, least: u64) -> Result<Range<u64>> {
     loop {
         let found = metastore
             .get(keys::NEXT_INO, Freshness::Linearizable)
@@ -46,7 +58,7 @@ pub async fn reserve(metastore: &dyn Metastore) -> Result<Range<u64>> {
             .as_ref()
             .try_into()
             .map_err(|_| unreadable("inode counter"))?;
-        let first = u64::from_be_bytes(first);
+        let first = u64::from_be_bytes(first).max(least);
         let end = first + BLOCK;
         if end > 1 << PART_SHIFT {
             return Err(Error::limit(

@@ -6,7 +6,7 @@
 //! cannot exceed a limit.
 
 use std::ops::{Add, AddAssign, Sub};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use nexus_api::{Quota, QuotaKind, QuotaUse};
 use nexus_kernel::{Error, Freshness, Metastore, Result, Scan};
@@ -17,6 +17,7 @@ use crate::forks::WHITEOUT;
 use crate::keys;
 use crate::records::{self, InodeRecord, place};
 
+pub mod allowances;
 mod directories;
 pub mod room;
 mod storage;
@@ -33,13 +34,16 @@ pub(crate) use stores::{MeteredObjects, MeteredRows};
 pub struct Quotas {
     pub storage: Arc<StorageMeter>,
     pub(crate) directories: directories::DirectoryQuotas,
+    broker: OnceLock<Box<dyn allowances::Broker>>,
 }
 
 /// A number of files and bytes, or a change in them.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Load {
-    files: i64,
-    bytes: i64,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Load {
+    /// The number of files, directories and links.
+    pub files: i64,
+    /// Their total size.
+    pub bytes: i64,
 }
 
 impl Load {
@@ -80,7 +84,19 @@ impl Load {
         self.files < 0
     }
 
-    fn growth(self) -> Self {
+    /// Returns the quantity that a kind of quota limits. Storage is counted elsewhere.
+    #[must_use]
+    pub fn get(self, kind: QuotaKind) -> i64 {
+        match kind {
+            QuotaKind::Files => self.files,
+            QuotaKind::Bytes => self.bytes,
+            QuotaKind::Storage => 0,
+        }
+    }
+
+    /// Replaces negative quantities with zero.
+    #[must_use]
+    pub fn growth(self) -> Self {
         Self {
             files: self.files.max(0),
             bytes: self.bytes.max(0),
@@ -116,9 +132,18 @@ impl Sub for Load {
     }
 }
 
+#[derive(Clone, Copy, Default)]
+struct State {
+    quota: Quota,
+    held: Load,
+    /// The allowances of the subzones that the quota covers.
+    lent: Load,
+    allowance: allowances::Allowance,
+}
+
 /// Tracks the files and bytes of a zone or a directory against its quota.
 pub struct Meter {
-    state: Mutex<(Quota, Load)>,
+    state: Mutex<State>,
     /// Whether this is the quota in the list of zones.
     is_imposed: bool,
 }
@@ -128,14 +153,18 @@ impl Meter {
     /// Counts the usage of a zone. The zone must not change during the call.
     pub async fn count(metastore: &dyn Metastore, quota: Quota) -> Result<Self> {
         Ok(Self {
-            state: Mutex::new((quota, Load::of_zone(metastore).await?)),
             is_imposed: true,
+            ..Self::of_directory(quota, Load::of_zone(metastore).await?)
         })
     }
 
     fn of_directory(quota: Quota, held: Load) -> Self {
         Self {
-            state: Mutex::new((quota, held)),
+            state: Mutex::new(State {
+                quota,
+                held,
+                ..State::default()
+            }),
             is_imposed: false,
         }
     }
@@ -145,7 +174,7 @@ impl Meter {
     }
 
     fn quotas(&self) -> impl Iterator<Item = QuotaUse> {
-        let (quota, held) = *self.state.lock();
+        let State { quota, held, .. } = *self.state.lock();
         self.uses(quota, held)
     }
 
@@ -167,30 +196,30 @@ impl Meter {
 
     /// Sets the quota, which applies from the next commit. The front ends enforce its rate limit.
     pub fn set_quota(&self, quota: Quota) {
-        self.state.lock().0 = quota;
+        self.state.lock().quota = quota;
     }
 
     /// Counts the files and bytes of a commit that had no reservation.
     pub(crate) fn add(&self, (files, bytes): (i64, i64)) {
-        self.state.lock().1 += Load { files, bytes };
+        self.state.lock().held += Load { files, bytes };
     }
 
     /// Returns the number of files and bytes that count against the quota.
     pub fn used(&self) -> (u64, u64) {
-        let held = self.state.lock().1.growth();
+        let held = self.state.lock().held.growth();
         (held.files.cast_unsigned(), held.bytes.cast_unsigned())
     }
 
     /// Returns the number of bytes that are still available, if there is a byte limit.
     pub fn room(&self) -> Option<u64> {
-        let (quota, held) = &*self.state.lock();
+        let State { quota, held, .. } = &*self.state.lock();
         let used = held.growth().bytes.cast_unsigned();
         quota.bytes.map(|most| most.saturating_sub(used))
     }
 
     /// Rejects a file that is larger than the whole quota, before it is uploaded.
     pub fn check_size(&self, bytes: u64) -> Result<()> {
-        match self.state.lock().0.bytes.filter(|most| bytes > *most) {
+        match self.state.lock().quota.bytes.filter(|most| bytes > *most) {
             Some(most) => Err(Error::limit(
                 "the file is larger than the zone's quota; ask the node's administrator \
                  to raise the quota",
@@ -200,20 +229,39 @@ impl Meter {
         }
     }
 
+    fn check(&self, state: &State, needed: Load) -> Result<()> {
+        for quota in self.uses(state.quota, state.held + state.lent) {
+            let needed = needed.get(quota.kind).cast_unsigned();
+            if needed > quota.available() {
+                return Err(refusal(&quota, needed));
+            }
+        }
+        Ok(())
+    }
+
     /// Reserves quota for a commit that changes the stored usage by `stored`. A limit rejects the
     /// commit only if `judged` also increases that quantity.
     pub(crate) fn reserve(self: &Arc<Self>, stored: Load, judged: Load) -> Result<Reservation> {
-        let (quota, held) = &mut *self.state.lock();
-        for quota in self.uses(*quota, *held) {
-            let (needed, judged) = match quota.kind {
-                QuotaKind::Files => (stored.files, judged.files),
-                _ => (stored.bytes, judged.bytes),
-            };
-            if needed.min(judged) > 0 && needed.cast_unsigned() > quota.available() {
-                return Err(refusal(&quota, needed.cast_unsigned()));
-            }
+        let state = &mut *self.state.lock();
+        let of = |stored: i64, judged: i64| if judged > 0 { stored.max(0) } else { 0 };
+        let needed = Load {
+            files: of(stored.files, judged.files),
+            bytes: of(stored.bytes, judged.bytes),
+        };
+        let shortage = || allowances::Shortage {
+            meter: Arc::clone(self),
+            needed,
+        };
+        match self.check(state, needed) {
+            Err(error) if state.lent != Load::default() => return Err(error.because(shortage())),
+            checked => checked?,
         }
-        *held += stored.growth();
+        if state.wanted(needed).is_some() {
+            let message =
+                "the subzone has not yet received its part of the quota above it; try again";
+            return Err(Error::unavailable(message).because(shortage()));
+        }
+        state.held += stored.growth();
         Ok(Reservation {
             meter: Arc::clone(self),
             change: stored,
@@ -278,7 +326,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let held = &mut self.meter.state.lock().1;
+        let held = &mut self.meter.state.lock().held;
         *held = *held - self.back;
     }
 }

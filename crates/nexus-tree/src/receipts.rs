@@ -87,6 +87,16 @@ impl Receipt {
         }))
     }
 
+    /// Returns the revision of the commit that used this key, if this replica has applied it and it
+    /// was not part of a transaction across zones.
+    pub async fn used_alone_at(&self, tree: &Tree) -> Result<Option<Revision>> {
+        let rows = tree.metastore.get_many(&self.keys, Freshness::Local);
+        let row = rows.await?.into_iter().flatten().next();
+        // The receipt of a part has no digest of its steps.
+        let row = row.filter(|row| row.bytes.get(8..16) != Some(&[0; 8][..]));
+        Ok(row.map(|row| row.revision))
+    }
+
     /// Returns the guards and the write that let only one commit store this receipt.
     pub(crate) fn written(&self, work: u64, inos: &[Option<u64>]) -> ([Guard; 3], Op) {
         let numbers = [self.request, work]

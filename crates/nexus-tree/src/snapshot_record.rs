@@ -30,6 +30,12 @@ pub struct SnapshotRecord {
     pub pinned: bool,
     #[prost(sfixed64, optional, tag = "10")]
     pub expires: Option<i64>,
+    /// The mount points whose zones have a part of the snapshot.
+    #[prost(uint64, repeated, tag = "11")]
+    pub mounts: Vec<u64>,
+    /// For a part, the zone that has the snapshot itself.
+    #[prost(string, optional, tag = "12")]
+    pub part_of: Option<String>,
 }
 
 impl SnapshotRecord {

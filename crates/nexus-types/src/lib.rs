@@ -11,6 +11,7 @@
 use nexus_kernel::Error;
 
 mod convert;
+mod crossing;
 mod deferred;
 pub mod etag;
 pub mod feed;

@@ -39,6 +39,8 @@ pub struct Record {
 impl Record {
     /// The `operation` of a commit in which a version lost against a change at another site.
     pub const CONFLICT: &str = "conflict";
+    /// The operation of the commit that replaces a directory with the mount point of a subzone.
+    pub const SPLIT: &str = "split";
 
     /// Returns a copy of this record with a different list of changes.
     #[must_use]

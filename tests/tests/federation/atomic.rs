@@ -168,7 +168,8 @@ fn a_move_warns_of_a_lost_restriction_and_an_undo_of_its_other_part() {
         ok(&cli, line);
     }
     assert_eq!(notes("mv /a/open /a/z/"), "");
-    assert!(notes("mv /a/hr/f /a/z/").contains("more people may"));
+    ok(&cli, "share /a/z --with everyone");
+    assert!(notes("mv /a/hr/f /a/z/").contains("can now be read by everyone"));
     for _ in 0..2 {
         assert!(notes("undo --last").contains("only one zone's part"));
     }

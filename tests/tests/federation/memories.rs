@@ -26,7 +26,7 @@ fn recalled(cli: &Cli, arguments: &str) -> Vec<String> {
         .collect()
 }
 
-/// Only global memories cross a mount, and only those that the caller may read there.
+/// From above, only global memories cross a border, and only those that the caller may read there.
 #[test]
 fn only_global_memories_cross_and_only_with_a_role() {
     const PORT: &str = "/corp/memories/global/port.md";
@@ -65,14 +65,17 @@ fn only_global_memories_cross_and_only_with_a_role() {
         ("--scope global", &[PORT]),
         ("--scope zone", &[OWN]),
         ("--in /twice", &["/twice/port.md"]),
-        ("--in /corp/memories/zone --scope all", &[]),
+        (
+            "--in /corp/memories/zone --scope all",
+            &["/corp/memories/zone/a.md"],
+        ),
         ("--pending", &[]),
     ] {
         assert_eq!(recalled(&admin, arguments), expected, "{arguments}");
     }
     admin.ok(["remember", &lines(&admin, "recall --scope global")[0]]);
     assert!(recalled(&admin, "--scope user").is_empty());
-    refused(&admin, &format!("forget {PORT}"), "mounted zone");
+    refused(&ann, &format!("forget {PORT}"), "no role");
 
     assert_eq!(recalled(&ann, ""), [OWN]);
     ok(&corp, "share /memories/global --with user:@root/ann");

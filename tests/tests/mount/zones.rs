@@ -125,3 +125,54 @@ fn a_nodes_own_mount_writes_to_each_mounted_zone_under_an_id_of_its_own() {
     assert_ne!(a, c);
     assert!(node.stop().success());
 }
+
+#[test]
+fn working_directories_and_open_files_survive_splits() {
+    use std::io::{Read, Write};
+
+    for options in [&[][..], &["--relaxed"]] {
+        let home = Home::new();
+        let node = home.start();
+        let admin = node.cli();
+        let mounted = Remote::mount_with(node.cli_with(&key(&node, "ann")), options);
+        sh(mounted.root(), "mkdir -p a/b/c && echo old > a/b/c/read");
+        let numbers = || sh(mounted.root(), "find a -printf '%i %p\\n'");
+        let directory = fs::File::open(mounted.path("a/b")).unwrap();
+        let mut reader = fs::File::open(mounted.path("a/b/c/read")).unwrap();
+        let mut log = fs::File::options();
+        let log = log.create(true).append(true);
+        let mut log = log.open(mounted.path("a/b/c/log")).unwrap();
+        let before = numbers();
+        // Starting a program would flush the file, so the splits are requested over HTTP.
+        for (path, independent) in [("/a", false), ("/a/b", true)] {
+            log.write_all(b"sent ").unwrap();
+            log.metadata().unwrap();
+            log.write_all(b"buffered ").unwrap();
+            let split = serde_json::json!({"path": path, "independent": independent});
+            let split = node.http().post("/api/v2/mounts/split", &split).ok().json();
+            // Otherwise the mount may not have opened the file in that zone yet.
+            if options.is_empty() && path == "/a" {
+                assert!(split["warnings"].to_string().contains("/c/log"), "{split}");
+            }
+        }
+        log.write_all(b"end").unwrap();
+        log.sync_all().unwrap();
+        assert_eq!(
+            ok(&admin, "cat /zone:b/c/log"),
+            "sent buffered sent buffered end"
+        );
+        let mut text = String::new();
+        reader.read_to_string(&mut text).unwrap();
+        assert_eq!((text.as_str(), numbers()), ("old\n", before));
+        let descriptor = std::os::fd::AsRawFd::as_raw_fd(&directory);
+        let kept = format!("/proc/{}/fd/{descriptor}", std::process::id());
+        let place = sh(
+            std::path::Path::new(&kept),
+            "mv c/read moved && /bin/pwd -P",
+        );
+        assert!(place.ends_with("/a/b"), "{place}");
+        assert_eq!(ok(&admin, "cat /a/b/moved"), "old");
+        drop((directory, reader, log));
+        mounted.unmount();
+    }
+}

@@ -32,6 +32,24 @@ fn a_run_works_in_a_fork_with_the_rights_of_its_key() {
 }
 
 #[test]
+fn a_run_includes_the_subzones_of_its_directory() {
+    let home = Home::new();
+    let node = home.start();
+    Desk::with("true").sh(&format!(
+        r#"export NEXUS_URL={} NEXUS_API_KEY={}
+        nexus write -p /co/sub/f one; nexus zones split /co/sub
+        export NEXUS_API_KEY=$(nexus keys create ann --rights read-write 2>/dev/null)
+        has "$(nexus run --on nx:/co --name r -- sh -c 'echo two > sub/f' 2>&1)" "M sub/f"
+        has "$(nexus run diff r)" "+two"
+        same "$(nexus cat /co/sub/f)" one
+        nexus run keep r; nexus run drop r
+        same "$(nexus cat /co/sub/f) $(nexus ls /)" "two co/""#,
+        node.url(),
+        node.key()
+    ));
+}
+
+#[test]
 fn a_run_on_a_restricted_directory_shows_it_to_nobody_else() {
     let home = Home::new();
     let node = home.start();

@@ -126,6 +126,17 @@ class CorruptError(NexusError):
     kind = "corrupt"
 
 
+class LeftOutWarning(UserWarning):
+    """A request succeeded, but did not include the zones that are mounted at `paths`."""
+
+    def __init__(self, paths: list[str]) -> None:
+        super().__init__(paths)
+        self.paths = paths
+
+    def __str__(self) -> str:
+        return f"mounted zones are not included ({', '.join(self.paths)}); name each by its own path"
+
+
 _BY_KIND = {error.kind: error for error in NexusError.__subclasses__()}
 
 

@@ -166,3 +166,14 @@ def test_a_report_of_a_failure_is_false(nx, root):
 
 def test_white_space_around_a_url_or_key_is_ignored(connect, node, nx):
     assert connect(f"{node.url}\n", f"{node.key}\r\n").whoami().key_id == nx.whoami().key_id
+
+
+def test_a_response_that_leaves_out_a_mounted_zone_warns(nx, root):
+    point = f"{root}/a, b"
+    nx.create_zone(root.name, at=point)
+    try:
+        with pytest.warns(errors.LeftOutWarning) as caught:
+            nx.watch(str(root))
+        assert caught[0].message.paths == [point]
+    finally:
+        nx.unmount_zone(point)

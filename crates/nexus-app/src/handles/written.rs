@@ -63,7 +63,12 @@ pub(crate) async fn written(
     }
     let done = progress.ends.len();
     for piece in pieces.into_iter().skip(done) {
-        let end = write(&open.handle, piece).await?;
+        let end = write(&open.handle, piece).await;
+        // The client sends the other pieces to the new zone.
+        let end = end.map_err(|error| match error.fact("split_off") {
+            Some(_) => error.with("pieces_applied", progress.ends.len()),
+            None => error,
+        })?;
         progress.ends.push(end);
     }
     Ok(WriteHandleResponse {

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::{NewKey, ROOT_ZONE, Refusal, ZoneInfo};
 use nexus_client::{Client, Options, error_from_detail};
+use nexus_federation::Feature;
 use nexus_federation::SentPrincipal;
 use nexus_federation::mechanisms::{SiteId, SiteInfo, SiteLink};
 use nexus_kernel::{Error, Outcome, Result};
@@ -46,6 +47,8 @@ enum Call {
     Drain,
     /// Succeeds on a version that has transactions across zones.
     HasTransactions,
+    /// Succeeds on a version that has subzones.
+    HasSubzones,
     /// A call for the leader of the zone with this name.
     Zone(String, ZoneCall),
     /// A call for the member that holds the site's replica of the zone with this name.
@@ -230,7 +233,7 @@ impl MemberZones {
                     .answer_as_holder(&name, call, payload)
                     .await
             }
-            Call::HasTransactions => Ok(Bytes::new()),
+            Call::HasTransactions | Call::HasSubzones => Ok(Bytes::new()),
             Call::Drain => {
                 self.is_drained.store(true, Ordering::Relaxed);
                 Ok(Bytes::new())
@@ -425,12 +428,14 @@ impl MemberZones {
         }
     }
 
-    /// Makes a call that only a version with transactions across zones understands.
+    /// Makes a call that only a version with this feature understands.
     #[compile_once]
-    pub(super) async fn probe(self: &Arc<Self>, node: NodeId) -> Result<()> {
-        self.send(node, Call::HasTransactions, Bytes::new())
-            .await?
-            .map(drop)
+    pub(super) async fn probe(self: &Arc<Self>, node: NodeId, feature: Feature) -> Result<()> {
+        let call = match feature {
+            Feature::Transactions => Call::HasTransactions,
+            Feature::Subzones => Call::HasSubzones,
+        };
+        self.send(node, call, Bytes::new()).await?.map(drop)
     }
 
     /// Makes the leader of a new zone create it.

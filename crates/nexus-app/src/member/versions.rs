@@ -1,10 +1,11 @@
-//! Finds out whether all members have transactions across zones and replicas at other sites.
+//! Finds out whether all members run a version that has a feature.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use nexus_federation::Feature;
 use nexus_kernel::Kind;
 use nexus_placement::NodeId;
 use parking_lot::Mutex;
@@ -19,7 +20,7 @@ const PROBE_WITHIN: Duration = Duration::from_secs(2);
 const PAUSE_FACTOR: u32 = 15;
 
 #[derive(Default)]
-pub(super) struct Versions(Mutex<HashMap<NodeId, Known>>);
+pub(super) struct Versions(Mutex<HashMap<(NodeId, Feature), Known>>);
 
 enum Known {
     Upgraded,
@@ -27,26 +28,26 @@ enum Known {
 }
 
 impl MemberZones {
-    /// Returns whether a running member has an older version.
+    /// Returns whether a running member has a version without the feature.
     #[nexus_macros::compile_once]
-    pub(crate) async fn has_older_member(self: &Arc<Self>) -> bool {
+    pub(crate) async fn has_older_member(self: &Arc<Self>, feature: Feature) -> bool {
         let mut probes = Vec::new();
         for member in self.cluster.members() {
-            let is_due = match self.versions.0.lock().get(&member.id) {
+            let is_due = match self.versions.0.lock().get(&(member.id, feature)) {
                 Some(Known::Upgraded) => false,
                 Some(Known::Unreachable { ask_at }) => *ask_at <= Instant::now(),
                 None => !member.is_witness,
             };
             if is_due {
-                probes.push(self.is_older(member.id));
+                probes.push(self.is_older(member.id, feature));
             }
         }
         join_all(probes).await.contains(&true)
     }
 
-    async fn is_older(self: &Arc<Self>, node: NodeId) -> bool {
+    async fn is_older(self: &Arc<Self>, node: NodeId, feature: Feature) -> bool {
         let begun = Instant::now();
-        let known = match timeout(PROBE_WITHIN, self.probe(node)).await {
+        let known = match timeout(PROBE_WITHIN, self.probe(node, feature)).await {
             Ok(Ok(())) => Known::Upgraded,
             // An older version refuses the connection, or cannot read the call.
             Ok(Err(error)) if matches!(error.kind(), Kind::Unsupported | Kind::Corrupt) => {
@@ -56,7 +57,7 @@ impl MemberZones {
                 ask_at: begun + begun.elapsed() * PAUSE_FACTOR,
             },
         };
-        self.versions.0.lock().insert(node, known);
+        self.versions.0.lock().insert((node, feature), known);
         false
     }
 }

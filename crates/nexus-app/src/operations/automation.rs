@@ -9,6 +9,7 @@ use nexus_api::{
     RetryRun, RotateWebhookSecret, RunWorkflow, TestWorkflow,
 };
 use nexus_automation::Automation;
+use nexus_dispatch::requests::Inspect;
 use nexus_fs::Session;
 use nexus_kernel::Result;
 use nexus_services::task::run_to_completion;
@@ -53,6 +54,12 @@ fn groups_of_caller(call: &Call) -> Result<Vec<String>> {
 }
 
 pub(super) fn serve(table: &mut Table) {
+    table.handle(|call, request: Inspect| async move {
+        call.services()?
+            .automation()?
+            .inspect(&call.files, request)
+            .await
+    });
     table.serve(|call, request: ListApprovals| async move {
         let (automation, groups) = (call.services()?.automation()?, groups_of_caller(&call)?);
         automation

@@ -1,6 +1,8 @@
 //! The handler that erases a path from the zone, and from all data that services derived from it.
 
 use nexus_api::{ErasePath, EraseReport};
+use nexus_federation::ErasePart;
+use nexus_fs::TreeErasure;
 use nexus_kernel::{Error, Result};
 use nexus_services::task::run_to_completion;
 
@@ -19,25 +21,45 @@ const OUT_OF_REACH: [&str; 3] = [
 pub(super) fn serve(table: &mut Table) {
     // The erasure must run to completion even if the caller disconnects.
     table.serve(|call, request: ErasePath| run_to_completion(erase(call, request)));
+    table.handle(|call, part: ErasePart| run_to_completion(erase_part(call, part)));
 }
 
 async fn erase(call: Call, request: ErasePath) -> Result<EraseReport> {
-    let (files, services) = (&call.files, &call.services()?);
-    files.check_administers().await?;
+    call.services()?;
+    call.files.check_administers().await?;
     if !request.dry_run && request.confirm != request.path {
         return Err(Error::invalid(
             "an erasure cannot be undone; repeat the path in `confirm`, or set `dry_run`",
         )
         .with("path", request.path));
     }
-    let mut erasure = files.erase_tree(&request.path, request.dry_run).await?;
-    // From here on, a failed step does not stop the remaining steps.
+    let erasure = call
+        .files
+        .erase_tree(&request.path, request.dry_run)
+        .await?;
+    erase_derived(call, erasure).await
+}
+
+async fn erase_part(call: Call, part: ErasePart) -> Result<EraseReport> {
+    call.services()?;
+    let mut erasure = call
+        .files
+        .erase_except(&part.scope, &part.kept, part.dry_run)
+        .await?;
+    erasure.former_paths.extend(part.paths_below);
+    erasure.since = erasure.since.min(part.since);
+    erase_derived(call, erasure).await
+}
+
+/// Erases what the services and the stores keep of the files. A failed step does not stop the others.
+async fn erase_derived(call: Call, mut erasure: TreeErasure) -> Result<EraseReport> {
+    let (files, services) = (&call.files, &call.services()?);
     let mut steps = Vec::new();
     if let Some(automation) = &services.automation {
         let done = automation.workflows.erase(files, &mut erasure).await;
         steps.push(("workflow runs", done.map(|()| Vec::new())));
     }
-    if !request.dry_run {
+    if !erasure.report.dry_run {
         if let Some(knowledge) = &services.knowledge {
             let done = knowledge.erase(&erasure.erased).await;
             steps.push(("search index", done.map(|()| Vec::new())));

@@ -35,13 +35,16 @@ pub(super) fn serve(table: &mut Table) {
     table.serve(|call, request| async move {
         site(&call)?.split(call.context().clone(), request).await
     });
+    table.serve(|call, request| async move {
+        site(&call)?.adopt(call.context().clone(), request).await
+    });
     table.serve(
         |call, _: ReconcileMounts| async move { site(&call)?.reconcile(call.context()).await },
     );
     table.stream(|call, Items(request): Items<WatchTree>| async move {
         let zone = call.zone()?;
         let tree = ZoneClient::new(zone.dispatcher(), call.context().clone());
-        let events = watch_tree(tree, request).await?;
+        let events = watch_tree(site(&call)?, tree, request).await?;
         Ok(events
             .take_until(zone.app.closing.clone().cancelled_owned())
             .boxed())

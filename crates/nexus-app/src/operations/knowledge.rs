@@ -1,20 +1,28 @@
 //! Handlers for search, memories, trajectories, playbooks, skills and contexts.
 
-use futures::FutureExt;
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use nexus_api::{
-    AddToTrajectory, BuildContext, BuiltContext, ConsolidateMemories, DecideSkill, ExportSkill,
-    Forget, GetMemoryGraph, GetPlaybook, GetSearchStatus, GetSkill, GetTrajectory, ImportSkills,
-    InstallSkill, ListMemoryDirectories, ListPlaybooks, ListSkillProposals, ListSkills,
-    ListTrajectories, PublishSkill, ReadText, Recall, Reflect, RegisterMemories, Remember,
-    SearchPassages, StartTrajectory, UnregisterMemories, UpdateMemory, UpdatePlaybook,
+    AddToTrajectory, BuildContext, BuiltContext, ConsolidateMemories, DecideSkill, DirEntry,
+    ExportSkill, FileText, Forget, GetMemoryGraph, GetPlaybook, GetSearchStatus, GetSkill,
+    GetTrajectory, Glob, ImportSkills, InstallSkill, ListMemoryDirectories, ListMounts,
+    ListPlaybooks, ListSkillProposals, ListSkills, ListTrajectories, MountFilter, Operation,
+    PublishSkill, ReadText, Recall, Recollection, Reflect, RegisterMemories, Remember, Row,
+    SearchAnswer, SearchPassages, StartTrajectory, UnregisterMemories, UpdateMemory,
+    UpdatePlaybook, ask,
 };
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{
-    CheckLanguageModel, CreateSkill, GetMemory, LocateMemory, LocateSkillFile,
+    CheckLanguageModel, CreateSkill, ForgetFormer, GetMemory, LocateMemory, LocateSkillFile,
 };
-use nexus_kernel::Result;
-use nexus_knowledge::{Knowledge, Requester, playbooks, skills};
+use nexus_kernel::{Error, Result};
+use nexus_knowledge::{Knowledge, MountedTree, Requester, playbooks, skills};
+use nexus_service_api::Principal;
+use nexus_service_api::guest::PEER;
+use nexus_services::task::run_to_completion;
 
 use super::{Call, Table};
 
@@ -33,7 +41,8 @@ macro_rules! serve {
 /// which also work on a node without an index.
 type Run<O, A> = for<'a> fn(Result<&'a Knowledge>, &'a Requester, O) -> BoxFuture<'a, Result<A>>;
 
-async fn done<O, A>(call: Call, request: O, run: Run<O, A>) -> Result<A> {
+async fn done<O: Operation, A>(call: Call, request: O, run: Run<O, A>) -> Result<A> {
+    check_peer(&call.context().principal, &O::ROW)?;
     let zone = call.zone()?;
     let asker = zone.asker(&call.files);
     let work = run(zone.services.knowledge(), &asker, request);
@@ -43,13 +52,69 @@ async fn done<O, A>(call: Call, request: O, run: Run<O, A>) -> Result<A> {
 async fn build_context(call: Call, request: BuildContext) -> Result<BuiltContext> {
     let zone = call.zone()?;
     let client = ZoneClient::new(zone.dispatcher(), call.context().clone());
-    let recall = move |request: Recall| {
-        let client = client.clone();
-        async move { client.call(request).await }.boxed()
-    };
+    let tree: Arc<dyn MountedTree> = Arc::new(CallersTree(client));
     let (knowledge, asker) = (zone.services.knowledge()?, zone.asker(&call.files));
-    zone.until_closing(knowledge.build_context_with(&asker, request, Some(Box::new(recall))))
+    zone.until_closing(knowledge.build_context_with(&asker, request, Some(tree)))
         .await
+}
+
+async fn forget_former(call: Call, path: String) -> Result<()> {
+    let scope = nexus_fs::EraseScope::History(path);
+    let erasure = call.files.erase_scope(&scope, false).await?;
+    call.services()?.knowledge()?.erase(&erasure.erased).await
+}
+
+struct CallersTree(ZoneClient);
+
+#[async_trait]
+impl MountedTree for CallersTree {
+    async fn recall(&self, request: Recall) -> Result<Recollection> {
+        self.0.call(request).await
+    }
+
+    async fn search(&self, request: SearchPassages) -> Result<SearchAnswer> {
+        self.0.call(request).await
+    }
+
+    async fn glob(&self, request: Glob) -> Result<BoxStream<'static, Result<DirEntry>>> {
+        self.0.stream(request).await
+    }
+
+    async fn text(&self, request: ReadText) -> Result<FileText> {
+        self.0.call(request).await
+    }
+
+    async fn mounts(&self, path: String, only_borders: bool) -> Result<Vec<String>> {
+        let only = if only_borders {
+            MountFilter::Borders
+        } else {
+            MountFilter::All
+        };
+        let list = ask!(ListMounts {
+            path: Some(path),
+            unchecked: !only_borders,
+            only
+        });
+        Ok(self
+            .0
+            .call(list)
+            .await?
+            .into_iter()
+            .map(|mount| mount.path)
+            .collect())
+    }
+}
+
+/// Of these operations, another cluster may use only search and memories.
+fn check_peer(who: &Principal, row: &Row) -> Result<()> {
+    let is_from_peer = who.guest().is_some() && who.id.contains(&format!("@{PEER}"));
+    if is_from_peer && [ListSkills::ROW.group, Reflect::ROW.group].contains(&row.group) {
+        return Err(Error::unsupported(
+            "skills, playbooks and trajectories are not served through the mount of another \
+             cluster; use them as files, or keep them in your own zone",
+        ));
+    }
+    Ok(())
 }
 
 pub(super) fn serve(table: &mut Table) {
@@ -87,6 +152,7 @@ pub(super) fn serve(table: &mut Table) {
         DecideSkill => skills::decide(asker, request);
     }
     table.serve(build_context);
+    table.handle(|call, ForgetFormer(path)| run_to_completion(forget_former(call, path)));
     serve! { table.handle, |knowledge, asker, request|
         GetMemory => knowledge?.memory(&asker.files, &request.path);
         CreateSkill => skills::create(&asker.files, request.front_matter, request.body, request.tier);

@@ -2,9 +2,12 @@
 
 use nexus_api::{EntryPage, ask};
 use nexus_automation::Post;
-use nexus_dispatch::requests::{CheckReady, CheckTrigger, ListLinked, TriggerWorkflow};
+use nexus_dispatch::requests::{
+    CheckReady, CheckTrigger, FindLinkTarget, ListLinked, TriggerWorkflow,
+};
 use nexus_fs::{At, ListOptions};
 use nexus_kernel::{Error, Result};
+use nexus_services::links::LinkTargets;
 
 use super::{Call, Table};
 
@@ -16,6 +19,12 @@ pub(super) fn serve(table: &mut Table) {
         call.files.revision().await
     });
     table.handle(list_linked);
+    table.handle(|call, FindLinkTarget { path, check }| async move {
+        call.services()?
+            .links()?
+            .find(call.context(), &path, check)
+            .await
+    });
     table.handle(|call, request: CheckTrigger| async move {
         call.services()?
             .automation()?

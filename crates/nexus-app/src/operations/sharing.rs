@@ -41,7 +41,14 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve(|call, _: ListGroups| async move { shares(&call)?.groups(call.context()).await });
     table.serve(|call, request| async move {
-        let mut link = links(&call)?.create(call.context(), request).await?;
+        let mut link = match call.zone()?.linked_tree() {
+            Some(tree) => {
+                links(&call)?
+                    .create_in(&tree, call.context(), request)
+                    .await?
+            }
+            None => links(&call)?.create(call.context(), request).await?,
+        };
         if let (Some(address), Some(url)) = (&mut link.address, &call.services()?.public_url) {
             address.insert_str(0, url);
         }
@@ -51,7 +58,14 @@ pub(super) fn serve(table: &mut Table) {
         Ok(links(&call)?.list(&call.context().principal))
     });
     table.serve(|call, request: RevokePublicLink| async move {
-        links(&call)?.revoke(call.context(), &request.id).await
+        match call.zone()?.linked_tree() {
+            Some(tree) => {
+                links(&call)?
+                    .revoke_in(&tree, call.context(), &request.id)
+                    .await
+            }
+            None => links(&call)?.revoke(call.context(), &request.id).await,
+        }
     });
     relations(table);
     entities(table);

@@ -7,10 +7,29 @@ use nexus_api::{
     RemoveRetention, RunRetention, SetRetention, UpdateSnapshot, convert,
 };
 use nexus_dispatch::requests::GetNumberedSnapshot;
-use nexus_fs::{Expiry, NewSnapshot, RetentionLimits, SnapshotQuery, SnapshotUpdate};
+use nexus_fs::{
+    At, Expiry, NewSnapshot, RetentionLimits, Session, SnapshotQuery, SnapshotUpdate, normalize,
+};
+use nexus_kernel::{Error, Result};
 
 use super::Table;
 use crate::paging::page_limit;
+
+/// Checks that a snapshot's directory is at `path`, or was when the snapshot was created.
+async fn check_directory(files: &Session, name: &str, path: Option<&str>) -> Result<()> {
+    let Some(path) = path else { return Ok(()) };
+    let snapshot = files.snapshot(name).await?;
+    if snapshot.path == normalize(path)?
+        || files.stat(path, At::Latest).await?.ino == snapshot.directory
+    {
+        return Ok(());
+    }
+    Err(
+        Error::not_found("the directory has no snapshot with this name; list its snapshots")
+            .with("path", path)
+            .with("snapshot", name),
+    )
+}
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, request: CreateSnapshot| async move {
@@ -26,12 +45,14 @@ pub(super) fn serve(table: &mut Table) {
         call.files.snapshots(query).await.map(Into::into)
     });
     table.serve(|call, request: GetSnapshot| async move {
+        check_directory(&call.files, &request.name, request.path.as_deref()).await?;
         call.files.snapshot(&request.name).await.map(Into::into)
     });
     table.handle(|call, GetNumberedSnapshot { path, number }| async move {
         Ok(call.files.numbered_snapshot(&path, number).await?.into())
     });
     table.serve(|call, request: UpdateSnapshot| async move {
+        check_directory(&call.files, &request.name, request.path.as_deref()).await?;
         let update = convert!(SnapshotUpdate {
             expires: request.expires.map(|end| end.map_or(Expiry::Never, Expiry::At)),
             ..request.{description, tags, pinned}
@@ -40,6 +61,7 @@ pub(super) fn serve(table: &mut Table) {
         updated.await.map(Into::into)
     });
     table.serve(|call, request: DeleteSnapshot| async move {
+        check_directory(&call.files, &request.name, request.path.as_deref()).await?;
         call.files
             .delete_snapshot(&request.name)
             .await

@@ -9,21 +9,26 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::{CallPlugin, EnablePlugin, HookFailure, HookTime, PluginInfo, PluginOutput};
-use nexus_fs::{At, Session};
+use nexus_fs::Session;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::{Action, HookCall, Plugin, PluginFiles, Service, Verdict};
+use nexus_service_api::{HookCall, Plugin, PluginFiles, Service, Verdict};
 use nexus_services::identity::Voucher;
 use nexus_services::register::{Registered, check_label};
+use nexus_services::task::run_to_completion;
 use serde::{Deserialize, Serialize};
+use tokio::sync::OnceCell;
 
-use super::table::{Hook, Target};
+use super::inherited::Relay;
+use super::plugin_files::Wanted;
+use super::table::{Hook, IN_A_HOOK, Target};
 use super::{Hooks, Rule, TIMEOUT};
 use crate::context::{Owner, ZoneContext};
 use crate::yaml::{self, YamlDuration, unknown};
 
 const PLUGINS_MAX: usize = 32;
 const COMMAND_WITHIN: Duration = Duration::from_secs(30);
+const MANIFEST_BYTES_MAX: u64 = 24 << 10;
 const READ_BYTES_MAX: u64 = 16 << 20;
 
 /// The contents of `plugin.yaml`.
@@ -88,37 +93,66 @@ pub(super) struct LoadedPlugin {
     pub installed: Installed,
     /// The compiled plugin, or the reason that it could not be loaded. In that case its hooks are
     /// still registered, and every call to them fails.
-    code: Result<Arc<dyn Plugin>, String>,
+    code: OnceCell<Code>,
+    relay: Relay,
+}
+
+type Code = Result<Arc<dyn Plugin>, String>;
+
+fn usable(code: &Code) -> Result<Arc<dyn Plugin>> {
+    code.clone()
+        .map_err(|why| Error::unavailable("the plugin could not be loaded").with("cause", why))
 }
 
 impl LoadedPlugin {
-    fn code(&self) -> Result<&dyn Plugin> {
-        self.code
-            .as_deref()
-            .map_err(|why| Error::unavailable("the plugin could not be loaded").with("cause", why))
+    async fn code(self: &Arc<Self>) -> Result<Arc<dyn Plugin>> {
+        if let Some(code) = self.code.get() {
+            return usable(code);
+        }
+        // Compiling may take longer than the call that needs it may wait.
+        let this = Arc::clone(self);
+        run_to_completion(async move { usable(this.code.get_or_try_init(|| this.load()).await?) })
+            .await
+    }
+
+    /// Fails only if a later attempt may succeed.
+    async fn load(&self) -> Result<Code> {
+        let (files, of) = (self.context.system(), &self.installed);
+        let reading = self.relay.read(&files, &of.component, Wanted::Whole);
+        let code = match IN_A_HOOK.scope((), reading).await {
+            Err(error) if error.kind() == Kind::Unavailable => return Err(error),
+            Err(error) => Err(error),
+            Ok(bytes) if blake3::hash(&bytes).to_string() != of.hash => Err(Error::conflict(
+                "the plugin's component has changed since the plugin was enabled; enable it again",
+            )),
+            Ok(bytes) => compile(&self.context, bytes).await,
+        };
+        Ok(code.map_err(|why| why.to_string()))
     }
 
     /// Calls the plugin's hook. Paths that the plugin's API key may not read are withheld from it.
-    pub(super) async fn hook(&self, call: &HookCall) -> Result<Verdict> {
+    pub(super) async fn hook(self: &Arc<Self>, call: &HookCall) -> Result<Verdict> {
         let files = self.context.files_of(&self.installed.owner)?;
         let mut call = call.clone();
         let sees_old = match &call.old_path {
-            Some(path) => may_read(&files, path).await?,
+            Some(path) => self.relay.may_read(&files, path).await?,
             None => false,
         };
         call.old_path.take_if(|_| !sees_old);
-        if !may_read(&files, &call.path).await? {
+        if !self.relay.may_read(&files, &call.path).await? {
             if !sees_old {
                 return Ok(Verdict::Allow);
             }
             call.path.clear();
         }
-        self.code()?
+        self.code()
+            .await?
             .hook(
                 &call,
                 Arc::new(PluginReadAccess {
                     files: files.distrusting_links(),
                     caller: None,
+                    relay: self.relay.clone(),
                 }),
             )
             .await
@@ -137,7 +171,8 @@ impl LoadedPlugin {
 
     fn to_api(&self, name: &str) -> PluginInfo {
         let of = &self.installed;
-        let problem = self.code().and(self.context.files_of(&of.owner)).err();
+        let code = self.code.get().map(usable).transpose();
+        let problem = code.and(self.context.files_of(&of.owner)).err();
         PluginInfo {
             name: name.to_owned(),
             version: of.version.clone(),
@@ -154,82 +189,52 @@ impl LoadedPlugin {
     }
 }
 
-/// Returns whether `files` may read `path`. If the same commit creates or removes the path's parent
-/// directories, the nearest existing ancestor decides.
-async fn may_read(files: &Session, path: &str) -> Result<bool> {
-    match files.check_may(Action::Read, path).await {
-        Ok(()) => Ok(true),
-        Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
 /// A plugin's read access to files. It is limited to what the plugin's API key may read and, during
 /// a command, to what the caller may read as well.
 struct PluginReadAccess {
     files: Session,
     caller: Option<Session>,
+    relay: Relay,
 }
 
 #[async_trait]
 impl PluginFiles for PluginReadAccess {
     async fn read(&self, path: &str) -> Result<Bytes> {
         if let Some(caller) = &self.caller {
-            caller.check_may(Action::Read, path).await?;
+            self.relay.read(caller, path, Wanted::Permission).await?;
         }
-        let read = self
-            .files
-            .read_range(path, At::Latest, 0..READ_BYTES_MAX)
-            .await?;
-        match read.stat.size > READ_BYTES_MAX {
-            true => Err(
-                Error::limit("a plugin cannot read a file larger than 16 MiB").with("path", path),
-            ),
-            false => Ok(read.bytes),
-        }
+        self.relay
+            .read(&self.files, path, Wanted::AtMost(READ_BYTES_MAX))
+            .await
     }
+}
+
+async fn compile(context: &ZoneContext, component: Bytes) -> Result<Arc<dyn Plugin>> {
+    let engine = context.means.plugins.as_ref().ok_or_else(|| {
+        Error::unsupported(
+            "this node was built without plugin support; build it with the feature `driver-wasm`",
+        )
+    })?;
+    engine.load(component).await
 }
 
 #[compile_once]
 impl Hooks {
     pub(super) async fn load_plugins(&self) -> Result<()> {
         for (name, installed) in self.installed.all().iter() {
-            let code = async {
-                let component = self
-                    .context
-                    .system()
-                    .read(&installed.component, At::Latest)
-                    .await?
-                    .bytes;
-                if blake3::hash(&component).to_string() != installed.hash {
-                    return Err(Error::conflict(
-                        "the plugin's component has changed since the plugin was enabled; \
-                         enable it again",
-                    ));
-                }
-                self.compile(component).await
-            };
-            let code = code.await.map_err(|why| why.to_string());
             let plugged = Arc::new(LoadedPlugin {
                 context: Arc::clone(&self.context),
+                relay: self.relay.clone(),
                 installed: Installed::clone(installed),
-                code,
+                code: OnceCell::new(),
             });
+            // A component in a subzone is out of reach now, and is loaded by the first call.
+            drop(plugged.code().await);
             self.table
                 .replace(&format!("{name}/"), plugged.hooks(name)?);
             self.plugins.lock().insert(name.clone(), plugged);
         }
         Ok(())
-    }
-
-    async fn compile(&self, component: Bytes) -> Result<Arc<dyn Plugin>> {
-        let engine = self.context.means.plugins.as_ref().ok_or_else(|| {
-            Error::unsupported(
-                "this node was built without plugin support; build it with the feature \
-                 `driver-wasm`",
-            )
-        })?;
-        engine.load(component).await
     }
 
     /// Enables a plugin, or replaces the enabled version of a plugin with the same name.
@@ -238,10 +243,17 @@ impl Hooks {
         let directory = nexus_fs::normalize(&ask.directory)?.to_owned();
         let below = |name: &str| nexus_api::path::join(&directory, name);
         let path = below("plugin.yaml");
-        let manifest: Manifest = yaml::parse(&path, &yaml::text_of(files, &path).await?.0)?;
+        let bytes = self
+            .relay
+            .read(files, &path, Wanted::AtMost(MANIFEST_BYTES_MAX))
+            .await?;
+        let text = nexus_text::decode(&bytes).ok_or_else(|| {
+            Error::invalid("the manifest is not text; save it as UTF-8").with("path", &path)
+        })?;
+        let manifest: Manifest = yaml::parse(&path, &text)?;
         let (name, component) = (manifest.name, below(&manifest.component));
         check_label(Installed::NOUN, &name)?;
-        let bytes = files.read(&component, At::Latest).await?.bytes;
+        let bytes = self.relay.read(files, &component, Wanted::Whole).await?;
         let rule = |hook: Declared| Rule {
             when: hook.when,
             actions: hook.actions,
@@ -262,9 +274,10 @@ impl Hooks {
             directory,
             component,
         };
-        let code = Ok(self.compile(bytes).await?);
+        let code = OnceCell::new_with(Some(Ok(compile(&self.context, bytes).await?)));
         let plugged = Arc::new(LoadedPlugin {
             context: Arc::clone(&self.context),
+            relay: self.relay.clone(),
             installed: installed.clone(),
             code,
         });
@@ -300,7 +313,11 @@ impl Hooks {
     pub async fn list_plugins(&self, files: &Session) -> Result<Vec<PluginInfo>> {
         let (all, mut result) = (self.plugins.lock().clone(), Vec::new());
         for (name, plugin) in all {
-            if may_read(files, &plugin.installed.directory).await? {
+            if self
+                .relay
+                .may_read(files, &plugin.installed.directory)
+                .await?
+            {
                 result.push(plugin.to_api(&name));
             }
         }
@@ -330,7 +347,9 @@ impl Hooks {
     pub async fn call_plugin(&self, caller: &Session, ask: CallPlugin) -> Result<PluginOutput> {
         let plugin = self.plugin(&ask.name)?;
         let of = &plugin.installed;
-        caller.check_may(Action::Read, &of.directory).await?;
+        self.relay
+            .read(caller, &of.directory, Wanted::Permission)
+            .await?;
         if !of.commands.contains_key(&ask.command) {
             return Err(Error::invalid(format!(
                 "unknown command {}",
@@ -340,10 +359,12 @@ impl Hooks {
         let reach = Arc::new(PluginReadAccess {
             files: self.context.files_of(&of.owner)?.distrusting_links(),
             caller: Some(caller.distrusting_links()),
+            relay: self.relay.clone(),
         });
+        let code = plugin.code().await?;
         let text = tokio::time::timeout(
             COMMAND_WITHIN,
-            plugin.code()?.command(&ask.command, &ask.arguments, reach),
+            code.command(&ask.command, &ask.arguments, reach),
         )
         .await;
         let text = text

@@ -11,19 +11,21 @@ use bytes::Bytes;
 use nexus_api::{HookFailure, HookTime};
 use nexus_fs::{FEED_PATTERNS_MAX, Intent, Interceptor, PathPattern};
 use nexus_kernel::{Error, Result};
+use nexus_service_api::guest::qualify;
 use nexus_service_api::{HookCall, Verdict};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::Rule;
 use super::endpoint::Endpoint;
+use super::inherited::{Inherited, Origin, Relay, within};
 use super::plugins::LoadedPlugin;
 use crate::context::{Counts, Dependencies, ZoneContext, truncated_to};
 use crate::sandbox_forks::Refusals;
 use crate::yaml::unknown;
 
 pub(super) const READ: &str = "read";
-const ACTIONS: [&str; 6] = ["write", READ, "delete", "mkdir", "copy", "rename"];
+pub(super) const ACTIONS: [&str; 6] = ["write", READ, "delete", "mkdir", "copy", "rename"];
 const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of queued calls to `after` hooks. Further calls are dropped and counted as
 /// failures.
@@ -33,16 +35,18 @@ const REASON_BYTES_MAX: usize = 500;
 tokio::task_local! {
     /// Set while a hook runs. A plugin's own reads do not trigger hooks, because the plugin would
     /// call itself recursively.
-    static IN_A_HOOK: ();
+    pub(super) static IN_A_HOOK: ();
 }
 
 pub(super) enum Target {
     Endpoint(Arc<ZoneContext>, Endpoint),
     Plugin(Arc<LoadedPlugin>),
+    /// A hook of a zone above this subzone.
+    Parent(Relay, Origin),
 }
 
 pub(super) struct Hook {
-    name: String,
+    pub name: String,
     rule: Rule,
     patterns: Vec<PathPattern>,
     target: Target,
@@ -78,9 +82,12 @@ impl Hook {
                  most 64 path patterns",
             ));
         }
+        // The root of a mounted zone is not a glob, and selects everything.
+        let is_everywhere = rule.paths.iter().any(|glob| glob == "/");
         let patterns = rule
             .paths
             .iter()
+            .filter(|_| !is_everywhere)
             .map(|glob| Ok(PathPattern::new(glob, "/")?.with_trees()));
         Ok(Arc::new(Self {
             name,
@@ -93,8 +100,32 @@ impl Hook {
         }))
     }
 
+    pub(super) fn origin(&self) -> Option<&Origin> {
+        match &self.target {
+            Target::Parent(_, origin) => Some(origin),
+            _ => None,
+        }
+    }
+
+    /// Describes this hook of `zone` to the subzone at `point`, unless it cannot apply there.
+    pub(super) fn handed_down(&self, zone: &str, point: &str) -> Option<Inherited> {
+        let (zone, top) = self
+            .origin()
+            .map_or((zone, "/"), |it| (it.zone.as_str(), it.top.as_str()));
+        let (zone, top, mut rule) = (zone.to_owned(), within(top, point), self.rule.clone());
+        let mut applies = self.patterns.iter().map(|glob| glob.may_match_below(&top));
+        rule.paths.retain(|_| applies.next() == Some(true));
+        (self.patterns.is_empty() || !rule.paths.is_empty()).then(|| Inherited {
+            name: self.name.clone(),
+            origin: Origin { zone, top },
+            rule,
+        })
+    }
+
     fn wants(&self, when: HookTime, Intent { call, is_of_a_tree }: &Intent) -> bool {
         let is_at = |path: &String| {
+            let above = self.origin().map(|origin| within(&origin.top, path));
+            let path = above.as_ref().unwrap_or(path);
             let fits = |glob: &PathPattern| {
                 glob.matches(path) || (*is_of_a_tree && glob.may_match_below(path))
             };
@@ -105,7 +136,7 @@ impl Hook {
             && std::iter::once(&call.path).chain(&call.old_path).any(is_at)
     }
 
-    async fn call(&self, call: &HookCall) -> Result<Verdict> {
+    pub(super) async fn call(&self, call: &HookCall) -> Result<Verdict> {
         self.calls.fetch_add(1, Relaxed);
         let answer = async {
             match &self.target {
@@ -113,6 +144,7 @@ impl Hook {
                     endpoint.call(context, call, self.rule.timeout).await
                 }
                 Target::Plugin(plugin) => plugin.hook(call).await,
+                Target::Parent(relay, origin) => relay.call(origin, &self.name, call).await,
             }
         };
         let answer = tokio::time::timeout(self.rule.timeout, IN_A_HOOK.scope((), answer)).await;
@@ -125,8 +157,12 @@ impl Hook {
     }
 
     fn failed(&self, counts: &Counts, error: &Error) {
-        self.failures.fetch_add(1, Relaxed);
         counts.hooks_failed.fetch_add(1, Relaxed);
+        self.note_failure(error);
+    }
+
+    pub(super) fn note_failure(&self, error: &Error) {
+        self.failures.fetch_add(1, Relaxed);
         let problem = truncated_to(&error.to_string(), REASON_BYTES_MAX).to_owned();
         if self.problem.lock().replace(problem.clone()).as_ref() != Some(&problem) {
             tracing::warn!(hook = self.name, problem, "a hook failed");
@@ -135,7 +171,9 @@ impl Hook {
 
     pub(super) fn to_api(&self) -> nexus_api::Hook {
         nexus_api::Hook {
-            name: self.name.clone(),
+            name: self
+                .origin()
+                .map_or_else(|| self.name.clone(), |it| qualify(&it.zone, &self.name)),
             when: self.rule.when,
             actions: self.rule.actions.clone(),
             paths: self.rule.paths.clone(),
@@ -145,6 +183,7 @@ impl Hook {
                     Endpoint::Address { url: target, .. } | Endpoint::Program(target),
                 ) => target.clone(),
                 Target::Plugin(plugin) => plugin.installed.directory.clone(),
+                Target::Parent(_, origin) => format!("inherited from the zone {}", origin.zone),
             },
             order: self.rule.order,
             timeout_ms: self.rule.timeout.as_millis() as u64,
@@ -199,9 +238,13 @@ impl Table {
 
     /// Replaces the hook called `name` with `hooks`. If `name` ends in `/`, replaces all hooks of
     /// that plugin. Calls must not overlap.
-    pub(super) fn replace(&self, name: &str, mut hooks: Vec<Arc<Hook>>) {
+    pub(super) fn replace(&self, name: &str, hooks: Vec<Arc<Hook>>) {
         let goes =
             |hook: &Hook| hook.name == name || (name.ends_with('/') && hook.name.starts_with(name));
+        self.replace_where(&|hook| hook.origin().is_none() && goes(hook), hooks);
+    }
+
+    pub(super) fn replace_where(&self, goes: &dyn Fn(&Hook) -> bool, mut hooks: Vec<Arc<Hook>>) {
         hooks.extend(self.all().iter().filter(|hook| !goes(hook)).cloned());
         hooks.sort_by(|a, b| (a.rule.order, &a.name).cmp(&(b.rule.order, &b.name)));
         let actions = || hooks.iter().flat_map(|hook| &hook.rule.actions);
@@ -210,6 +253,15 @@ impl Table {
         self.hears_changes
             .store(actions().any(|action| action != READ), Relaxed);
         self.hooks.store(Arc::new(hooks));
+    }
+
+    /// Returns the hooks, unless closing has removed them.
+    pub(super) fn in_force(&self) -> Result<Arc<Vec<Arc<Hook>>>> {
+        let hooks = self.all();
+        match self.is_closed.load(Relaxed) {
+            true => Err(Error::unavailable("the zone is closing; retry the request")),
+            false => Ok(hooks),
+        }
     }
 
     pub(super) fn close(&self) {
@@ -236,10 +288,7 @@ impl Interceptor for Table {
     }
 
     async fn before(&self, mut intent: Intent) -> Result<Option<Bytes>> {
-        let (hooks, mut rewritten) = (self.all(), None);
-        if self.is_closed.load(Relaxed) {
-            return Err(Error::unavailable("the zone is closing; retry the request"));
-        }
+        let (hooks, mut rewritten) = (self.in_force()?, None);
         for hook in hooks.iter() {
             if !hook.wants(HookTime::Before, &intent) {
                 continue;

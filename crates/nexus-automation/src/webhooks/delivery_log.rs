@@ -21,7 +21,7 @@ use crate::context::{
     ListReader, NAME_BYTES, ZoneContext, decode, encode, from_ordinal, ordinal, read_entry,
 };
 use crate::position::Position;
-use crate::subscription::{Status, SubscriptionSpec};
+use crate::subscription::{After, Status, SubscriptionSpec};
 
 const DELIVERED_KEPT: usize = 1_000;
 /// The space that is set aside for the further attempts of a delivery that will be retried.
@@ -91,10 +91,9 @@ impl Sizes {
 }
 
 /// Identifies the delivery that an attempt belongs to.
-#[derive(Clone, Copy)]
 pub(super) enum AttemptTarget {
     /// The first attempt for the next event, with the feed position that follows the event.
-    New(Position),
+    New(After),
     Again(u64),
 }
 
@@ -169,7 +168,7 @@ impl DeliveryLog {
         let number = match which {
             AttemptTarget::Again(number) => number,
             AttemptTarget::New(after) => {
-                self.progress.position = after;
+                self.advance(after);
                 self.progress.next += 1;
                 self.progress.next - 1
             }
@@ -235,6 +234,16 @@ impl DeliveryLog {
             self.edits.remove(&retrying);
         }
         self.unsaved += 1;
+    }
+
+    pub(super) fn advance(&mut self, after: After) {
+        match after {
+            After::Own(position) => self.progress.position = position,
+            After::Mounted(mark) => {
+                mark.stage(&mut self.edits);
+                self.unsaved += 1;
+            }
+        }
     }
 
     /// Advances to `position`, up to which there is nothing to send.
@@ -317,12 +326,16 @@ pub(super) fn message_id(of: &SubscriptionSpec, event: &Value) -> String {
 }
 
 /// Returns whether the caller may still read the paths that an event refers to.
-pub(super) async fn is_readable(files: &Session, event: &Value) -> Result<bool> {
+pub(super) async fn is_readable(
+    context: &ZoneContext,
+    files: &Session,
+    event: &Value,
+) -> Result<bool> {
     let data = &event["data"];
     let at = At::Revision(Revision(data["revision"].as_u64().unwrap_or_default()));
     let paths = [&data["path"], &data["old_path"]];
     for path in paths.into_iter().filter_map(Value::as_str) {
-        if path.starts_with('/') && !files.may_read_past(path, at.clone()).await? {
+        if path.starts_with('/') && !context.may_read_past(files, path, at.clone()).await? {
             return Ok(false);
         }
     }
@@ -332,17 +345,18 @@ pub(super) async fn is_readable(files: &Session, event: &Value) -> Result<bool> 
 /// Returns one page of deliveries, omitting those whose changes are now hidden from the caller.
 pub(super) async fn page(
     files: &Session,
-    journal: &ProgressRecords,
+    context: &ZoneContext,
     of: &SubscriptionSpec,
     state: Option<DeliveryState>,
     cursor: Option<String>,
     size: usize,
 ) -> Result<DeliveryPage> {
     let (prefix, mut deliveries) = (format!("{}sent/", DeliveryLog::prefix(of)), Vec::new());
-    let mut list = ListReader::new(journal, &prefix, cursor)?;
+    let journal = context.zone.journal();
+    let mut list = ListReader::new(&journal, &prefix, cursor)?;
     while let Some((_, delivery)) = list.next::<Delivery>(deliveries.len() == size).await? {
         if state.is_none_or(|state| state == delivery.state)
-            && is_readable(files, &delivery.event).await?
+            && is_readable(context, files, &delivery.event).await?
         {
             deliveries.push(to_api(of, delivery));
         }

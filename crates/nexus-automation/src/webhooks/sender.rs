@@ -72,6 +72,7 @@ async fn send_all(
         let has_room = delivery_log.fit_into(share.max(LOG_BYTES_MIN));
         let until_saved = delivery_log.save_in_time().await?;
         delivery_log.show(&mut status.lock());
+        status.lock().of_mounts = events.mounted.problem();
         pending.set(delivery_log.due.len());
         if delivery_log.progress.off.is_some() {
             return Ok(());
@@ -93,6 +94,10 @@ async fn send_all(
             tokio::time::sleep(pause).await;
             continue;
         } else if let Some((after, event)) = events.unsent.pop_front() {
+            let Some(event) = event else {
+                delivery_log.advance(after);
+                continue;
+            };
             if event["subject"].as_str().and_then(fork_of).is_some() {
                 continue;
             }
@@ -105,14 +110,18 @@ async fn send_all(
         };
         // Events that were read with an API key are not sent once that key is no longer valid.
         let files = context.files_of(&webhook.of.owner)?;
-        let is_again = matches!(which, AttemptTarget::Again(_));
-        let answer = if is_again && !is_readable(&files, &delivery.event).await? {
-            Err(Error::denied(
+        let may_send = match which {
+            AttemptTarget::Again(_) => is_readable(context, &files, &delivery.event).await,
+            AttemptTarget::New(_) => Ok(true),
+        };
+        let answer = match may_send {
+            Ok(true) => send(context, webhook, &delivery).await,
+            Ok(false) => Err(Error::denied(
                 "the event was not sent because the webhook's owner may no longer read \
                  this path",
-            ))
-        } else {
-            send(context, webhook, &delivery).await
+            )),
+            // A mounted zone that is down must not hold up the events of the others.
+            Err(error) => Err(error),
         };
         record_attempt(context, answer, &mut delivery, delivery_log);
         delivery_log.note(which, &delivery).await?;

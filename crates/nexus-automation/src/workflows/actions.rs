@@ -4,15 +4,26 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use nexus_api::path::join;
-use nexus_api::{ReadText, SearchPassages, StepState, SubmitTask, ask};
-use nexus_fs::{At, MoveOptions, RemoveOptions, Replace, Session, WriteOptions, is_within};
-use nexus_kernel::{Durability, Error, Result};
+use nexus_api::{
+    Append, Copy, FileText, ReadText, Remove, Rename, SearchPassages, SetTags, StepState,
+    SubmitTask, Task, ZONE_MOUNT, ask,
+};
+use nexus_dispatch::requests::{Body, WriteFile};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Idempotency};
+use nexus_fs::{
+    At, Changed, MoveOptions, RemoveOptions, Replace, Session, WriteOptions, is_within,
+};
+use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_knowledge::{Knowledge, Requester};
 use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
 use serde_json::{Value, json};
 
 use super::definition::Definition;
+use super::run::SESSION;
 use super::runner::{Entry, Runner};
 use super::step::{self, Action, Step};
 use super::template::{Scope, Template};
@@ -22,6 +33,10 @@ use crate::context::{ZoneContext, check_depth, encode, truncated_to};
 pub(super) const TEXT_BYTES_MAX: usize = 128 << 10;
 /// The maximum size of the output that an error message quotes.
 const QUOTED_BYTES_MAX: usize = 1_000;
+/// How many seconds a step waits for a mounted zone that is unavailable.
+pub(super) const WAITS_MAX: usize = 20;
+
+type MakeRequest<'a> = dyn Fn() -> AnyRequest + Sync + 'a;
 
 /// One attempt at a step.
 pub(super) struct Attempt<'a> {
@@ -180,18 +195,78 @@ impl<'a> Attempt<'a> {
             write.content.text(self.scope)?,
         );
         let output = json!({ "path": path });
-        let (files, options) = (
-            self.finishing(&output)?,
-            WriteOptions {
-                parents: true,
-                ..WriteOptions::default()
-            },
-        );
-        match write.append {
-            true => files.append(&path, content.into(), options).await?,
-            false => files.write(&path, content.into(), options).await?,
-        };
+        self.put(path, content.into(), write.append, &output)
+            .await?;
         Ok(output)
+    }
+
+    async fn put(&self, path: String, content: Bytes, append: bool, output: &Value) -> Result<()> {
+        let files = self.finishing(output)?;
+        let options = ask!(WriteOptions { parents: true });
+        let here = match append {
+            true => files.append(&path, content.clone(), options).boxed(),
+            false => files.write(&path, content.clone(), options).boxed(),
+        };
+        self.change(&[&path], here, &|| {
+            let (path, content) = (path.clone(), content.clone());
+            let options = nexus_api::WriteOptions {
+                parents: true,
+                ..Default::default()
+            };
+            match append {
+                true => AnyRequest::new(ask!(Append {
+                    path,
+                    content,
+                    options
+                })),
+                false => AnyRequest::new(WriteFile {
+                    path,
+                    body: Body::Whole(content),
+                    options,
+                }),
+            }
+        })
+        .await
+    }
+
+    /// Makes a change in this zone or, if it meets a mount, through the router.
+    async fn change(
+        &self,
+        paths: &[&String],
+        here: BoxFuture<'_, Result<Changed>>,
+        request: &MakeRequest<'_>,
+    ) -> Result<()> {
+        let mut crosses = false;
+        for path in paths {
+            crosses |= self.crosses(path).await?;
+        }
+        if !crosses {
+            match here.await {
+                Err(why) if why.fact(ZONE_MOUNT).is_some() => {}
+                changed => return changed.map(drop),
+            }
+        }
+        self.check_below(paths[0]).await?;
+        self.across(request).await.map(drop)
+    }
+
+    /// Sends a request across mounts. Another zone's commit cannot record the step, so the step's
+    /// idempotency key makes sure that a change is applied once.
+    pub(super) async fn across(&self, request: &MakeRequest<'_>) -> Result<AnyAnswer> {
+        let key = self.recorded.map(|(_, entry)| Idempotency {
+            key: entry.key.clone(),
+            request: Vec::new(),
+        });
+        let tree = self.context.client(&self.files)?.with_idempotency(key);
+        // A zone that is moving or restarting does not fail the step.
+        for _ in 0..WAITS_MAX {
+            match tree.dispatch(request()).await {
+                Err(why) if why.kind() == Kind::Unavailable => {}
+                answer => return answer,
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        tree.dispatch(request()).await
     }
 
     /// Returns the source, the destination and the options of a move or a copy.
@@ -216,14 +291,34 @@ impl<'a> Attempt<'a> {
     async fn rename(&self, moved: &step::Move) -> Result<Value> {
         let (from, to, options) = self.transfer(moved)?;
         let output = json!({ "path": to });
-        self.finishing(&output)?.rename(&from, &to, options).await?;
+        let files = self.finishing(&output)?;
+        let request = || {
+            AnyRequest::new(ask!(Rename {
+                from: from.clone(),
+                to: to.clone(),
+                replace: options.replace,
+                parents: true
+            }))
+        };
+        let here = files.rename(&from, &to, options).boxed();
+        self.change(&[&from, &to], here, &request).await?;
         Ok(output)
     }
 
     async fn copy(&self, copy: &step::CopyTo) -> Result<Value> {
         let (from, to, options) = self.transfer(copy)?;
         let output = json!({ "path": to, "source": from });
-        self.finishing(&output)?.copy(&from, &to, options).await?;
+        let files = self.finishing(&output)?;
+        let request = || {
+            AnyRequest::new(ask!(Copy {
+                from: from.clone(),
+                to: to.clone(),
+                replace: options.replace,
+                parents: true
+            }))
+        };
+        let here = files.copy(&from, &to, options).boxed();
+        self.change(&[&from, &to], here, &request).await?;
         Ok(output)
     }
 
@@ -252,7 +347,15 @@ impl<'a> Attempt<'a> {
             recursive: delete.recursive,
             ..RemoveOptions::default()
         };
-        self.finishing(&output)?.remove(&path, options).await?;
+        let files = self.finishing(&output)?;
+        let request = || {
+            AnyRequest::new(ask!(Remove {
+                path: path.clone(),
+                recursive: delete.recursive
+            }))
+        };
+        let here = files.remove(&path, options).boxed();
+        self.change(&[&path], here, &request).await?;
         Ok(output)
     }
 
@@ -271,6 +374,13 @@ impl<'a> Attempt<'a> {
             max_attempts: task.max_attempts,
             idempotency_key: Some(key),
         });
+        if self.crosses(&request.queue).await? {
+            let task: Task = self
+                .across(&|| AnyRequest::new(request.clone()))
+                .await?
+                .into_inner();
+            return Ok(json!({ "queue": request.queue, "id": task.id }));
+        }
         self.finishing(&output)?.submit_task(request).await?;
         Ok(output)
     }
@@ -282,32 +392,42 @@ impl<'a> Attempt<'a> {
             self.texts(&tag.remove)?,
         );
         let output = json!({ "path": path });
-        self.finishing(&output)?
+        let files = self.finishing(&output)?;
+        let request = || {
+            AnyRequest::new(ask!(SetTags {
+                path: path.clone(),
+                add: add.clone(),
+                remove: remove.clone()
+            }))
+        };
+        let here = files
             .set_tags(&path, &add, &remove, Durability::Sync)
-            .await?;
+            .boxed();
+        self.change(&[&path], here, &request).await?;
         Ok(output)
     }
 
     async fn parse(&self, parse: &step::Parse) -> Result<Value> {
         let path = self.path(parse.path.as_ref())?;
-        let read = self
-            .knowledge()?
-            .text(&self.files, ask!(ReadText { path: path.clone() }))
-            .await?;
-        // Erasure uses this path to find the executions that read a file.
-        let (source, _) = self.files.locate(&path, At::Latest).await?;
+        let request = ask!(ReadText { path: path.clone() });
+        // Erasure uses the source to find the executions that read a file.
+        let (read, source): (FileText, _) = if self.crosses(&path).await? {
+            (
+                self.across(&|| AnyRequest::new(request.clone()))
+                    .await?
+                    .into_inner(),
+                path,
+            )
+        } else {
+            let read = self.knowledge()?.text(&self.files, request).await?;
+            (read, self.files.locate(&path, At::Latest).await?.0)
+        };
         let (text, truncated) = self.cut(&read.text, TEXT_BYTES_MAX);
         let mut output = json!({ "text": text, "truncated": truncated, "format": read.format, "source": source });
         if let Some(to) = &parse.to {
             let path = self.path(Some(to))?;
             output["path"] = json!(path);
-            let options = WriteOptions {
-                parents: true,
-                ..WriteOptions::default()
-            };
-            self.finishing(&output)?
-                .write(&path, read.text.into(), options)
-                .await?;
+            self.put(path, read.text.into(), false, &output).await?;
         }
         Ok(output)
     }
@@ -326,6 +446,12 @@ impl<'a> Attempt<'a> {
             path,
             limit: search.limit
         });
+        if self.context.has_mounts() {
+            self.crosses(ask.path.as_deref().unwrap_or("/")).await?;
+            // The router stops the search of a step at borders. A test has no execution to name.
+            let files = self.files.acting_for(Some(SESSION.into()), None);
+            return Ok(json!(self.context.client(&files)?.call(ask).await?));
+        }
         Ok(json!(self.knowledge()?.search(&self.files, ask).await?))
     }
 
@@ -353,6 +479,11 @@ impl<'a> Attempt<'a> {
             tags: self.texts(&remember.tags)?,
             source: self.maybe(remember.source.as_ref())?,
         });
+        let place = output["path"].as_str().unwrap_or_default();
+        if self.crosses(place).await? {
+            self.across(&|| AnyRequest::new(ask.clone())).await?;
+            return Ok(output);
+        }
         Ok(json!({ "path": self.knowledge()?.remember(&asker, ask).await?.memory.path }))
     }
 

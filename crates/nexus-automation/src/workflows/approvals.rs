@@ -145,7 +145,7 @@ impl Workflows {
             run.event["old_path"].take();
         }
         let may = administers(files).await
-            || is_named && sources::may_read_all(files, &journal, id, &run).await?;
+            || is_named && sources::may_read_all(files, &self.context, id, &run).await?;
         Ok(may.then_some(Approval {
             id: request.id,
             run: id,

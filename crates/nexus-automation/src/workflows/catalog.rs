@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nexus_fs::{At, Session, is_within};
+use nexus_fs::{Session, is_within};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::{Context, Service};
 use nexus_services::register::{Register, Registered};
@@ -14,6 +14,8 @@ use serde_json::Value;
 use super::definition::{Definition, stem};
 use super::run::{Run, tick_entry};
 use crate::context::{Owner, ZoneContext, read_entry};
+use crate::mounts::Scope;
+use crate::tree::Question;
 
 const WATCHING_MAX: usize = 1_000;
 const FOLLOWERS_MAX: usize = 16;
@@ -37,6 +39,9 @@ pub(super) struct EnabledRecord {
     /// The salt from which the signing secret is derived, if POSTs must be signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signing_salt: Option<String>,
+    /// The borders that it named when it was enabled. `None` if that was in a release in which workflows
+    /// crossed no mounts.
+    pub borders: Option<Vec<String>>,
 }
 
 impl Registered for EnabledRecord {
@@ -66,11 +71,19 @@ pub(super) struct Enabled {
 }
 
 impl Enabled {
+    pub(super) fn watched(&self) -> Scope {
+        let borders = self.how.borders.clone().unwrap_or_default();
+        self.definition.watched().crossing_only(borders)
+    }
+
     /// Returns a `Session` with the owner's permissions. Fails if the workflow is halted, because
     /// its owner or its file is no longer available.
     pub(super) async fn files(&self, context: &ZoneContext) -> Result<Session> {
         let files = context.files_of(&self.how.owner)?;
-        match files.stat(&self.definition.path, At::Latest).await {
+        match context
+            .ask(&files, &self.definition.path, Question::Exists)
+            .await
+        {
             Err(why)
                 if matches!(
                     why.kind(),

@@ -5,6 +5,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use nexus_api::{Merge, Operation, ZONE_MOUNT, ask};
+use nexus_dispatch::AnyRequest;
 use nexus_fs::{MergeOptions, Session};
 use nexus_kernel::{Error, Result};
 use nexus_resources::{Capacity, FairSemaphore};
@@ -54,6 +56,7 @@ impl Attempt<'_> {
     pub(super) async fn run(&self, run: &step::Run, timeout: Duration) -> Result<Value> {
         let ((runner, _), directory) = (self.recorded()?, &self.workflow.directory);
         runner.catalog.check_commands(directory)?;
+        self.crosses(directory).await?;
         let sandbox = runner.sandbox.as_ref();
         let sandbox = sandbox.ok_or_else(|| {
             Error::unsupported("this node has no sandbox, so it cannot perform `run` steps")
@@ -66,14 +69,35 @@ impl Attempt<'_> {
             [&ran.stdout, &ran.stderr].map(|text| self.cut(text, TEXT_BYTES_MAX / 2));
         let output =
             json!({ "stdout": stdout, "stderr": stderr, "truncated": more || more_errors });
-        let files = self.finishing(&output)?;
-        let merged = files.merge(&ran.fork, MergeOptions::default()).await?;
+        let conflict = self.merge(&ran.fork, &output).await?;
         let message = "a file was changed concurrently while the command ran, so the command's changes \
              were discarded; add `retry` to the step or `concurrency: {}` to the workflow";
-        match merged.conflicts.iter().find(|conflict| !conflict.resolved) {
-            Some(conflict) => Err(Error::conflict(message).with("path", &conflict.path)),
+        match conflict {
+            Some(path) => Err(Error::conflict(message).with("path", path)),
             None => Ok(output),
         }
+    }
+
+    /// Merges a fork, or returns the path of a conflict.
+    async fn merge(&self, fork: &str, output: &Value) -> Result<Option<String>> {
+        if !self.context.is_mounted(&self.files, fork).await? {
+            let files = self.finishing(output)?;
+            match files.merge(fork, MergeOptions::default()).await {
+                Err(why) if why.fact(ZONE_MOUNT).is_some() => {}
+                merged => {
+                    let mut conflicts = merged?.conflicts.into_iter();
+                    return Ok(conflicts.find(|it| !it.resolved).map(|it| it.path));
+                }
+            }
+        }
+        let request = || {
+            AnyRequest::new(ask!(Merge {
+                fork: fork.to_owned()
+            }))
+        };
+        let merged: <Merge as Operation>::Answer = self.across(&request).await?.into_inner();
+        let mut conflicts = merged.conflicts.into_iter();
+        Ok(conflicts.find(|it| !it.resolved).map(|it| it.path))
     }
 
     /// Returns an error if the script failed or a hook rejected one of its changes. The first line

@@ -13,6 +13,8 @@ use super::condition::Condition;
 use super::schedule::{Missed, NamedTimeZone, Pattern, Schedule, Times};
 use super::step::{Action, Step, with_inner};
 use super::template::{Data, Template};
+use crate::context::ZoneContext;
+use crate::mounts::Scope;
 use crate::yaml::{self, YamlDuration, unknown};
 
 pub(super) const FOLDER: &str = "/.nexus/workflows/";
@@ -336,6 +338,24 @@ impl Definition {
         paths.any(|path| self.watched.iter().any(|glob| glob.matches(path)))
     }
 
+    pub(super) fn watched(&self) -> Scope {
+        Scope::new(self.watched.clone())
+    }
+
+    /// Returns the borders that the workflow's own path and its triggers name now.
+    pub(super) async fn borders(
+        &self,
+        context: &ZoneContext,
+        files: &Session,
+    ) -> Result<Vec<String>> {
+        if !context.has_mounts() {
+            return Ok(Vec::new());
+        }
+        let mut borders = Scope::at(&self.path)?.named(context, files).await?;
+        borders.extend(self.watched().named(context, files).await?);
+        Ok(borders)
+    }
+
     pub(super) fn may_watch_below(&self, directory: &str) -> bool {
         self.watched
             .iter()
@@ -355,6 +375,7 @@ impl Definition {
             &files.kinds
         };
         kinds.contains(&kind)
+            && !crate::event::is_split(record)
             && files
                 .actor
                 .as_ref()
@@ -370,13 +391,17 @@ impl Definition {
     /// no longer be determined.
     pub(super) async fn event_of(
         &self,
+        context: &ZoneContext,
         files: &Session,
         record: &Record,
         change: &Change,
     ) -> Result<Value> {
         let mut event = crate::event::of_change(record, change);
         let directory = event["directory"].as_str().unwrap_or("/");
-        let restricted = match files.is_restricted_within(directory, &self.directory).await {
+        let restricted = match context
+            .is_restricted_within(files, directory, &self.directory)
+            .await
+        {
             Err(why) if why.kind() == Kind::Unavailable => return Err(why),
             found => found.unwrap_or(true),
         };

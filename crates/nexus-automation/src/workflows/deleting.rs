@@ -17,6 +17,7 @@ use super::engine::{EngineCommand, EngineHandle};
 use super::run::{Finished, RUNS, Run, finished_steps};
 use super::{Workflows, bodies};
 use crate::context::{ZoneContext, check_may_change, decode, from_ordinal};
+use crate::tree::Question;
 
 /// The number of executions that are read or deleted in one batch.
 const PAGE: usize = 256;
@@ -173,7 +174,14 @@ async fn expire(context: &ZoneContext, engine: &EngineHandle) -> Result<()> {
                 Some((path, revision)) => (path, At::Revision(Revision(revision))),
                 None => ("/", At::Time(Timestamp(ended))),
             };
-            let then = files.lstat(path, at).await;
+            let then = match context.files_of(&run.owner) {
+                _ if run.event["mount"].is_null() => files.lstat(path, at).await.map(drop),
+                Ok(owner) => context
+                    .ask_at(&owner, path, at, Question::Exists)
+                    .await
+                    .map(drop),
+                Err(_) => files.lstat("/", At::Time(Timestamp(ended))).await.map(drop),
+            };
             if then.is_err_and(|error| error.fact(COLLECTED).is_some()) {
                 expired.push(id);
             }

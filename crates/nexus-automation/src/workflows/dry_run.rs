@@ -1,9 +1,9 @@
 //! Tests a workflow without side effects, using the caller's permissions. Steps that only read are
 //! performed, and other steps report what they would do.
 
-use nexus_api::{RunState, StepState, TestWorkflow, WorkflowRun};
-use nexus_fs::{At, LogQuery, Session};
-use nexus_kernel::{Error, Result, Revision};
+use nexus_api::{ReadLog, RunState, StepState, TestWorkflow, WorkflowRun, ask};
+use nexus_fs::{At, LogQuery, Record, Session};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use serde_json::{Value, json};
 
@@ -16,7 +16,6 @@ use super::step::{Action, Parse, Step};
 use super::template::{Scope, Template, map_texts};
 use super::trees;
 use crate::context::ZoneContext;
-use crate::yaml;
 
 /// The number of recent commits that are searched for a change that would trigger the workflow.
 const LOOKED_AT: usize = 1_000;
@@ -30,13 +29,13 @@ impl Workflows {
     /// steps.
     pub async fn test(&self, files: &Session, ask: TestWorkflow) -> Result<WorkflowRun> {
         let path = self.find(files, &ask.workflow).await?;
-        let workflow = Definition::read(&path, &yaml::text_of(files, &path).await?.0)?;
+        let workflow = Definition::read(&path, &self.context.text_of(files, &path).await?.0)?;
         super::names::check(&workflow).map_err(|why| why.with("path", &path))?;
         let (owner, now) = (self.context.owner(files)?, self.context.now());
         let mut run = Run::new(
             &path,
             &owner,
-            event(files, &workflow, ask.revision).await?,
+            event(&self.context, files, &workflow, ask.revision).await?,
             workflow.inputs(ask.inputs)?,
             now,
         );
@@ -141,7 +140,35 @@ fn planned(action: &Action, scope: &Scope) -> Result<Value> {
     })
 }
 
+/// Returns the last commits of each mount that the workflow follows.
+async fn mounted_records(
+    context: &ZoneContext,
+    files: &Session,
+    workflow: &Definition,
+    revision: Option<Revision>,
+) -> Result<Vec<Record>> {
+    let (tree, mut records) = (context.client(files)?, Vec::new());
+    for mount in workflow.watched().survey(&tree).await.followed {
+        let log = ask!(ReadLog {
+            path_prefix: Some(mount.path),
+            until: revision.map(|it| it.to_string().into()),
+            newest_first: true,
+            limit: Some(LOOKED_AT),
+        });
+        let page = match tree.call(log).await {
+            // The revision is one of another zone.
+            Err(why) if matches!(why.kind(), Kind::InvalidArgument | Kind::NotFound) => continue,
+            page => page?,
+        };
+        for record in page.records {
+            records.push(record.try_into()?);
+        }
+    }
+    Ok(records)
+}
+
 async fn event(
+    context: &ZoneContext,
     files: &Session,
     workflow: &Definition,
     revision: Option<Revision>,
@@ -155,11 +182,18 @@ async fn event(
         limit: LOOKED_AT,
         ..LogQuery::default()
     };
-    let records = files.log(query).await?.records;
+    let mut records = match files.log(query).await {
+        Err(why) if why.kind() == Kind::InvalidArgument && context.has_mounts() => Vec::new(),
+        page => page?.records,
+    };
+    if context.has_mounts() {
+        records.extend(mounted_records(context, files, workflow, revision).await?);
+        records.sort_by_key(|record| std::cmp::Reverse(record.time.0));
+    }
     let mut pages = 0..PAGES_MAX;
     for record in &records {
         if revision.is_some_and(|revision| revision != record.revision) {
-            break;
+            continue;
         }
         let arrivals = &Arrivals::of(record);
         for change in &record.changes {
@@ -169,7 +203,7 @@ async fn event(
                 change,
             };
             if let Some(event) = logged.event(workflow) {
-                return workflow.event_of(files, record, event).await;
+                return workflow.event_of(context, files, record, event).await;
             }
             let Some(tree) = logged.tree(workflow) else {
                 continue;
@@ -180,7 +214,9 @@ async fn event(
                     trees::page(files, workflow, (record, tree), cursor).await?;
                 changes.retain(|file| logged.reports(workflow, &file.path));
                 if let Some(seen) = files.visible_part(record.with_changes(changes)).await? {
-                    return workflow.event_of(files, record, &seen.changes[0]).await;
+                    return workflow
+                        .event_of(context, files, record, &seen.changes[0])
+                        .await;
                 }
                 next = cursor.map(Some);
             }

@@ -372,8 +372,25 @@ impl Engine {
                 break;
             }
         }
+        self.collect_mounted()?;
         while let Some(id) = self.queue.take_due(self.context.now()) {
             self.wake(id).await;
+            if self.is_turn_full() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Must follow the turn's commands, because a workflow that is enabled again resumes from its
+    /// stored positions.
+    fn collect_mounted(&mut self) -> Result<()> {
+        for _ in 0..TURN_RUNS_MAX {
+            let next = self
+                .triggers
+                .of_next_mounted(&self.admitted, &mut self.edits);
+            let Some(runs) = next? else { break };
+            self.offer_all(runs);
             if self.is_turn_full() {
                 break;
             }

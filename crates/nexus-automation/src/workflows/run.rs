@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_api::{RunFailure, RunState, RunStep, StepState, WorkflowRun};
-use nexus_fs::{ProgressRecords, Record};
+use nexus_fs::ProgressRecords;
 use nexus_kernel::{Error, Result, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -28,7 +28,8 @@ use serde_json::{Value, json};
 use super::definition::Definition;
 use super::purged::{self, Origin};
 use super::template::{Event, Scope};
-use crate::context::{NAME_BYTES, Owner, decode, ordinal, read_entry, truncated_to};
+use crate::context::{NAME_BYTES, Owner, ZoneContext, decode, ordinal, read_entry, truncated_to};
+use crate::tree::Author;
 
 pub(super) const PROGRESS: &str = "workflows/progress";
 pub(super) const RUNS: &str = "workflows/runs/";
@@ -363,18 +364,43 @@ pub(super) async fn measure_steps(journal: &ProgressRecords, id: u64) -> Result<
 
 /// Returns the chain of workflows that caused a commit, earliest first. Any caller can choose a
 /// session name, so the commit's actor must also be the execution's owner.
-pub(crate) async fn causes_of(journal: &ProgressRecords, record: &Record) -> Result<Vec<String>> {
-    let Some(id) = record
-        .session
-        .as_deref()
-        .and_then(|session| session.strip_prefix(SESSION)?.parse().ok())
-    else {
+pub(crate) async fn causes_of(journal: &ProgressRecords, author: &Author) -> Result<Vec<String>> {
+    let Some(id) = run_of(author) else {
         return Ok(Vec::new());
     };
     let origin = match Run::get(journal, id).await? {
         Some(run) => Some(Origin::of(&run)),
         None => purged::origin(journal, id).await?,
     };
-    let origin = origin.filter(|origin| origin.actor == record.actor);
+    let origin = origin.filter(|origin| origin.actor == author.actor);
     Ok(origin.map(|origin| origin.chain).unwrap_or_default())
+}
+
+/// Returns the execution that an author claims to be.
+pub(crate) fn run_of(author: &Author) -> Option<u64> {
+    author
+        .session
+        .as_deref()?
+        .strip_prefix(SESSION)?
+        .parse()
+        .ok()
+}
+
+/// Follows a change back through this zone's executions. Returns the author of the change that triggered
+/// the first of them, and their number.
+pub(crate) async fn trace(context: &ZoneContext, author: Author) -> Result<(Author, usize)> {
+    let (journal, mut author) = (context.zone.journal(), author.at_home(&context.name));
+    let length = causes_of(&journal, &author).await?.len();
+    let mut next = run_of(&author);
+    for _ in 0..length {
+        let Some(id) = next else { break };
+        let Some(Run { event, .. }) = Run::get(&journal, id).await? else {
+            break;
+        };
+        author = Author::deserialize(&event).unwrap_or_default();
+        next = event["run"]
+            .as_u64()
+            .or_else(|| run_of(&author).filter(|_| !author.actor.contains(":@")));
+    }
+    Ok((author, length))
 }

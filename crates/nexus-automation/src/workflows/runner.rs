@@ -286,7 +286,15 @@ impl Runner {
         let files = self.context.files_of(&enabled.how.owner)?;
         // The operation log shows the program name to everyone who can see the change, and some of
         // them may not be allowed to see the workflow's file.
-        let program = match files.is_restricted(&workflow.path).await {
+        let is_restricted = match self.context.is_mounted(&files, &workflow.path).await? {
+            true => {
+                self.context
+                    .is_restricted_within(&files, &workflow.path, "/")
+                    .await
+            }
+            false => files.is_restricted(&workflow.path).await,
+        };
+        let program = match is_restricted {
             Ok(false) => workflow.name(),
             _ => "workflow",
         };

@@ -13,7 +13,6 @@ use nexus_api::{ListRuns, RunPage, RunState, RunWorkflow, WorkflowRun, WorkflowT
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::Action;
 use serde_json::{Value, json};
 
 use super::Workflows;
@@ -24,6 +23,7 @@ use super::run::{Finished, RUNS, Run, finished_steps, key_entry};
 use super::{bodies, sources};
 use crate::causes;
 use crate::context::{ListReader, administers, check_may_change, page_size};
+use crate::tree::Question;
 
 const WAIT_MAX: Duration = Duration::from_mins(5);
 /// The longest tool name that agent clients accept.
@@ -40,7 +40,7 @@ impl Workflows {
     pub async fn run(&self, files: &Session, ask: RunWorkflow) -> Result<WorkflowRun> {
         check_may_change(files)?;
         let path = self.find(files, &ask.workflow).await?;
-        files.check_may(Action::Read, &path).await?;
+        self.context.ask(files, &path, Question::MayRead).await?;
         let enabled = self.catalog.get(&path).ok_or_else(|| {
             Error::invalid("the workflow is not enabled; enable it with `nexus workflows enable`")
                 .with("path", &path)
@@ -141,8 +141,8 @@ impl Workflows {
             return Ok(true);
         }
         match sees_all {
-            true => sources::may_read_all(files, &self.context.zone.journal(), id, run).await,
-            false => sources::may_read_workflow(files, run).await,
+            true => sources::may_read_all(files, &self.context, id, run).await,
+            false => sources::may_read_workflow(files, &self.context, run).await,
         }
     }
 
@@ -155,7 +155,7 @@ impl Workflows {
         let sees_all = self
             .visibility(files, administers(files).await, &run)
             .ok_or_else(|| Run::missing(id))?;
-        run.causes = causes::seen_by(files, run.causes).await;
+        run.causes = causes::seen_by(&self.context, files, run.causes).await;
         Ok((run, sees_all))
     }
 
@@ -182,7 +182,7 @@ impl Workflows {
         while let Some((id, mut run)) = list.next::<Run>(runs.len() == size).await? {
             let sight = self.visibility(files, administers, &run);
             if let Some(sees_all) = sight.filter(|_| is_meant(&run)) {
-                run.causes = causes::seen_by(files, run.causes).await;
+                run.causes = causes::seen_by(&self.context, files, run.causes).await;
                 runs.push(self.shown(files, id, (run, sees_all), Vec::new()).await?);
             }
         }
@@ -235,8 +235,8 @@ impl Workflows {
         let (mut tools, mut names) = (Vec::new(), HashSet::new());
         for enabled in self.catalog.those(|one| one.definition.source.on.tool) {
             let may = check_may_change(files).and(
-                files
-                    .check_may(Action::Read, &enabled.definition.path)
+                self.context
+                    .ask(files, &enabled.definition.path, Question::MayRead)
                     .await,
             );
             if may.is_ok() {

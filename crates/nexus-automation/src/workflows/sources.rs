@@ -2,37 +2,42 @@
 //! are shown only to a caller who may still read the source files.
 
 use nexus_api::WorkflowRun;
-use nexus_fs::{At, ProgressRecords, Session};
+use nexus_fs::{At, Session};
 use nexus_kernel::{Result, Revision, Timestamp};
 use serde_json::{Value, json};
 
 use super::definition::parts_of;
 use super::run::{Finished, Run, finished_steps};
+use crate::context::ZoneContext;
 
 const HIDDEN: &str = "the details of this execution are hidden because you may no longer read a file that it \
      used; an administrator can see them";
 
 /// Returns whether the caller may still read an execution's workflow.
-pub(super) async fn may_read_workflow(files: &Session, run: &Run) -> Result<bool> {
+pub(super) async fn may_read_workflow(
+    files: &Session,
+    context: &ZoneContext,
+    run: &Run,
+) -> Result<bool> {
     let created = At::Time(Timestamp(run.created));
-    files.may_read_past(&run.workflow, created).await
+    context.may_read_past(files, &run.workflow, created).await
 }
 
 /// Returns whether the caller may still read every file that an execution is known to have read,
 /// including through the executions that triggered it.
 pub(super) async fn may_read_all(
     files: &Session,
-    journal: &ProgressRecords,
+    context: &ZoneContext,
     mut id: u64,
     run: &Run,
 ) -> Result<bool> {
-    let mut run = run.clone();
+    let (mut run, journal) = (run.clone(), &context.zone.journal());
     loop {
-        if !may_read_workflow(files, &run).await? {
+        if !may_read_workflow(files, context, &run).await? {
             return Ok(false);
         }
         for (path, at) in sources(&run, &finished_steps(journal, id).await?) {
-            if !files.may_read_past(&path, at).await? {
+            if !context.may_read_past(files, &path, at).await? {
                 return Ok(false);
             }
         }
@@ -56,8 +61,13 @@ fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
     };
     if let Some(revision) = run.event["revision"].as_u64() {
         let gathered = run.event["paths"].as_array().into_iter().flatten();
+        // The revision belongs to one zone, and a burst may have paths of several.
+        let at = match run.event["mount"].is_string() && run.event["count"].as_u64() > Some(1) {
+            true => At::Time(Timestamp(run.queued)),
+            false => At::Revision(Revision(revision)),
+        };
         for path in gathered.chain([&run.event["path"], &run.event["old_path"]]) {
-            add(path.as_str(), &At::Revision(Revision(revision)));
+            add(path.as_str(), &at);
         }
     }
     // A command can print any file in its workflow's directory.

@@ -1,11 +1,13 @@
 //! Turns the arrival of a directory, which the log records as one change, into a change for each
 //! file in it.
 
-use nexus_api::run_forks;
-use nexus_fs::{At, Change, ChangeKind, FileKind, ListOptions, Record, Session};
+use nexus_api::path::{below, is_within, join};
+use nexus_api::{ListDirectory, ask, run_forks};
+use nexus_fs::{At, Change, ChangeKind, FileKind, ListOptions, Record, Session, Stat};
 use nexus_kernel::{Kind, Result};
 
 use super::definition::Definition;
+use crate::mounts::Reading;
 
 /// The number of entries that are examined at a time.
 const PAGE: usize = 64;
@@ -58,13 +60,10 @@ pub(super) async fn page(
         return Ok((changes, None));
     };
     for entry in page.entries {
-        let Some(below) = nexus_api::path::below(&entry.path, &tree.path) else {
+        if !is_within(&entry.path, &tree.path) {
             return Ok((changes, None));
-        };
-        let is_in_fork = below
-            .rsplit_once('/')
-            .is_some_and(|(parent, _)| is_in_run_fork(parent));
-        if entry.kind == FileKind::Directory || is_in_fork || !workflow.watches_path(&entry.path) {
+        }
+        if entry.kind == FileKind::Directory || !is_watched(workflow, tree, &entry.path) {
             continue;
         }
         let stat = match if_readable(files.lstat(&entry.path, at.clone()).await)? {
@@ -73,24 +72,63 @@ pub(super) async fn page(
                 .filter(|stat| stat.ino == entry.ino),
             stat => stat,
         };
-        changes.extend(stat.map(|stat| {
-            Change {
-                kind,
-                path: entry.path.clone(),
-                old_path: tree
-                    .old_path
-                    .as_ref()
-                    .map(|old| nexus_api::path::join(old, below)),
-                ino: entry.ino,
-                file_kind: entry.kind,
-                version: stat.version,
-                etag: stat.etag,
-                size: stat.size,
-                ..tree.clone()
-            }
-        }));
+        changes.extend(stat.map(|stat| of_file(tree, kind, entry.path, &stat)));
     }
     Ok((changes, page.next))
+}
+
+/// Like [`page`], for a directory in a mounted zone, which lists only what the owner may see.
+pub(super) async fn mounted_page(
+    reading: &Reading,
+    workflow: &Definition,
+    record: &Record,
+    tree: &Change,
+) -> Result<(Vec<Change>, Option<String>)> {
+    let request = ask!(ListDirectory {
+        path: tree.path.clone(),
+        at: At::Revision(record.revision).to_string().into(),
+        recursive: true,
+        details: true,
+        limit: Some(PAGE),
+        cursor: reading.place.cursor.clone(),
+    });
+    let (zone, mut changes) = (reading.context().client(&reading.files)?, Vec::new());
+    let page = match zone.call(request).await {
+        Err(why) if why.kind() == Kind::LimitExceeded => return Err(why),
+        page => if_readable(page)?,
+    };
+    let Some((page, kind)) = page.zip(kind_for_files(workflow, record, tree.kind, &tree.path))
+    else {
+        return Ok((changes, None));
+    };
+    for entry in page.entries {
+        if let Some(stat) = entry.stat.filter(|it| !it.is_dir())
+            && is_watched(workflow, tree, &entry.path)
+        {
+            changes.push(of_file(tree, kind, entry.path, &Stat::try_from(stat)?));
+        }
+    }
+    Ok((changes, page.next))
+}
+
+fn is_watched(workflow: &Definition, tree: &Change, file: &str) -> bool {
+    let inside = below(file, &tree.path).and_then(|rest| rest.rsplit_once('/'));
+    !inside.is_some_and(|(parent, _)| is_in_run_fork(parent)) && workflow.watches_path(file)
+}
+
+fn of_file(tree: &Change, kind: ChangeKind, path: String, stat: &Stat) -> Change {
+    let old = tree.old_path.as_ref().zip(below(&path, &tree.path));
+    Change {
+        kind,
+        old_path: old.map(|(old, rest)| join(old, rest)),
+        path,
+        ino: stat.ino,
+        file_kind: stat.kind,
+        version: stat.version,
+        etag: stat.etag,
+        size: stat.size,
+        ..tree.clone()
+    }
 }
 
 /// Fails only if another attempt could succeed. A lasting error must not stop all workflows.

@@ -19,12 +19,15 @@ use crate::causes;
 use crate::context::{ZoneContext, encode, rfc3339};
 use crate::position::Position;
 use crate::sandbox_forks::fork_of;
+use crate::tree::{Author, Question};
 
 mod backlogs;
+mod mounted;
 mod reader;
 mod walks;
 
 use backlogs::{Backlog, has_room};
+use mounted::Mounted;
 use reader::Reader;
 
 pub(super) struct Triggers {
@@ -43,6 +46,7 @@ pub(super) struct Triggers {
     has_stored_backlogs: bool,
     /// The workflows whose backlogs are being read.
     catching_up: VecDeque<(Arc<Enabled>, Reader)>,
+    mounted: VecDeque<Mounted>,
 }
 
 /// Returns whether a change could trigger a workflow, without reading anything.
@@ -80,12 +84,15 @@ impl Triggers {
             backlogs: HashMap::new(),
             has_stored_backlogs: false,
             catching_up: VecDeque::new(),
+            mounted: VecDeque::new(),
         }
     }
 
     pub(super) async fn add(&mut self, enabled: Arc<Enabled>) -> Result<()> {
         if enabled.definition.watches() {
             self.watching.push(Arc::clone(&enabled));
+            self.mounted
+                .push_back(Mounted::open(&self.context, Arc::clone(&enabled)));
         }
         if enabled.definition.leaders().next().is_some() {
             self.following.push(Arc::clone(&enabled));
@@ -101,6 +108,8 @@ impl Triggers {
         self.watching.retain(|one| one.definition.path != path);
         self.catching_up
             .retain(|(one, _)| one.definition.path != path);
+        self.mounted
+            .retain(|one| one.enabled.definition.path != path);
         self.following.retain(|one| one.definition.path != path);
         if self.scheduled.remove(path).is_some() {
             self.ticks.retain(|(_, other)| other != path);
@@ -179,8 +188,9 @@ impl Triggers {
             let Ok(files) = enabled.files(&self.context).await else {
                 continue;
             };
-            if files
-                .check_may(nexus_service_api::Action::Read, &ended.workflow)
+            if self
+                .context
+                .ask(&files, &ended.workflow, Question::MayRead)
                 .await
                 .is_err()
             {
@@ -193,7 +203,7 @@ impl Triggers {
             let first = ended.charged_to.as_ref().unwrap_or(&ended.workflow);
             runs.push(Run {
                 charged_to: (enabled.how.owner.actor == ended.owner.actor).then(|| first.clone()),
-                causes: causes::seen_by(&files, ended.chain()).await,
+                causes: causes::seen_by(&self.context, &files, ended.chain()).await,
                 ..enabled.run(event, None, self.context.now())?
             });
         }
@@ -217,6 +227,7 @@ impl Triggers {
     }
 
     pub(super) async fn stop_reading(&mut self) {
+        self.mounted.clear();
         if let Some(reader) = self.reader.take() {
             reader.stop().await;
         }
@@ -227,6 +238,10 @@ impl Triggers {
 
     /// Returns the time of the oldest unprocessed change, if there is one.
     pub(super) fn behind_since(&mut self) -> Option<i64> {
+        // The age of the changes that wait in a mounted zone is unknown.
+        if self.mounted.iter().any(|one| one.feeds.is_behind()) {
+            return Some(0);
+        }
         let backlogs = self.backlogs.values().map(|backlog| backlog.time);
         backlogs
             .chain(self.reader.as_mut().and_then(Reader::time))
@@ -239,7 +254,12 @@ impl Triggers {
             let own = self.catching_up.iter_mut();
             let own = own.filter_map(|(enabled, reader)| has_room(enabled, open).then_some(reader));
             let mut readers = self.reader.iter_mut().chain(own);
-            match readers.any(|reader| reader.poll_ready(context).is_ready()) {
+            match readers.any(|reader| reader.poll_ready(context).is_ready())
+                || self
+                    .mounted
+                    .iter_mut()
+                    .any(|one| one.is_ready(open, context))
+            {
                 true => Poll::Ready(()),
                 false => Poll::Pending,
             }
@@ -331,13 +351,15 @@ impl Triggers {
         else {
             return Ok(None);
         };
-        let causes = causes_of(&self.context.zone.journal(), record).await?;
+        let causes = causes_of(&self.context.zone.journal(), &Author::of(record)).await?;
         if causes.last() == Some(&workflow.path) && !workflow.source.on.files.own_changes {
             return Ok(None);
         }
-        let event = workflow.event_of(&files, record, &change).await?;
+        let event = workflow
+            .event_of(&self.context, &files, record, &change)
+            .await?;
         Ok(Some(Run {
-            causes: causes::seen_by(&files, causes).await,
+            causes: causes::seen_by(&self.context, &files, causes).await,
             ..enabled.run(event, None, self.context.now())?
         }))
     }

@@ -1,6 +1,7 @@
 //! `nexus deleted`: lists what was deleted and is still missing.
 
 use std::cmp::Reverse;
+use std::collections::HashSet;
 
 use clap::Args;
 use nexus_api::path::is_within;
@@ -54,6 +55,15 @@ impl Deleted {
                 }
             }
         }
+        // Every mount was asked, although a zone's answer includes its subzones.
+        app.left_out.extend(
+            app.left_out
+                .take()
+                .into_iter()
+                .filter(|it| is_within(path, it)),
+        );
+        let mut seen = HashSet::new();
+        all.retain(|it| seen.insert((it.path.clone(), it.revision)));
         all.sort_by_key(|it| Reverse(it.time));
         let has_more = all.len() > self.limit;
         all.truncate(self.limit);
@@ -109,7 +119,10 @@ async fn in_zone(
 
 /// Returns the last deletion of a path, whether alone or with a directory above it.
 pub(super) async fn newest_of(client: &Client, path: &str) -> Result<Option<Deletion>> {
-    Ok(in_zone(client, path, 1, true).await?.into_iter().next())
+    let client = client
+        .clone()
+        .noting_left_out(nexus_client::LeftOut::default());
+    Ok(in_zone(&client, path, 1, true).await?.into_iter().next())
 }
 
 /// Returns the command that reverts the newest deletion of this path, for a note.

@@ -8,7 +8,6 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::format::printable;
 use crate::location::{PastPath, if_found};
-use crate::mounts::note_left_out;
 use crate::points;
 use crate::style::{Paint, Style};
 
@@ -133,10 +132,6 @@ impl Diff {
             true => tree::show(&self, app, &client, &sides).await?,
             false => self.show_file(app, &client, &sides).await?,
         };
-        if tree {
-            app.out.flush()?;
-            note_left_out(&client, &sides.new.path, "compare each by its own path").await;
-        }
         if self.exit_code && differs {
             app.exit = Exit::Failure;
         }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use nexus_api::{
-    BackupInfo, GetBackupStatus, ListStores, ListZones, ROOT_ZONE, Rights, ZoneBucket, ask,
+    BackupInfo, GetBackupStatus, ListMounts, ListStores, ListZones, MountFilter, ROOT_ZONE, Rights,
+    ZoneBucket, ask,
 };
 use nexus_client::{Client, Error, Kind, Result, Timestamp};
 use serde::Serialize;
@@ -27,7 +28,7 @@ const BACKUP_AGE_MAX: Duration = Duration::from_secs(7 * 86_400);
 This command is for administrators. It changes nothing, and exits with status 1 if it finds a risk.
 
 It looks for personal memories and trajectories that others can read, for history that is never
-deleted, and for attached stores that cannot be reached.
+deleted, for attached stores that cannot be reached, and for zones that an earlier release split off.
 
 With a key of the root zone it checks every zone, and also checks the node: its bucket,
 zones that are still in an old bucket, backups, TLS, the master key, and `cluster.required` on each
@@ -49,6 +50,7 @@ enum Check {
     Personal,
     Retention,
     Stores,
+    Splits,
     Bucket,
     Backup,
     Settings,
@@ -120,6 +122,9 @@ impl Doctor {
             if wants(Check::Retention) {
                 risks.extend(retention(&zone).await?);
             }
+            if me.zone == ROOT_ZONE && wants(Check::Splits) {
+                risks.extend(earlier_splits(&zone).await?);
+            }
             if wants(Check::Stores) {
                 risks.extend(stores(&zone, app.out.style()).await?);
             }
@@ -167,7 +172,9 @@ impl Zone {
 
 async fn retention(zone: &Zone) -> Result<Option<Risk>> {
     let policies = zone.client.retention().await?;
-    let covers_all = policies.iter().any(|policy| policy.pattern == "/**");
+    let covers_all = policies
+        .iter()
+        .any(|policy| matches!(&*policy.pattern, "/**" | "inherited:/**"));
     Ok((!covers_all).then(|| {
         Check::Retention.risk(
             format!("No retention policy covers all of the zone {}, so its history grows until the disk is full.", zone.name),
@@ -189,6 +196,34 @@ async fn stores(zone: &Zone, style: Style) -> Result<Vec<Risk>> {
             format!("The store at {place} has been unreachable since {since}: {problem}"),
             format!("{sync}    # after you have repaired its server or its credential"),
         ))
+    });
+    Ok(risks.collect())
+}
+
+async fn earlier_splits(zone: &Zone) -> Result<Vec<Risk>> {
+    let list = |only| {
+        zone.client.call(ask!(ListMounts {
+            only,
+            unchecked: true
+        }))
+    };
+    let mut mounts = match list(MountFilter::EarlierSplits).await {
+        Err(error) if error.kind() == Kind::Unsupported => Vec::new(),
+        mounts => mounts?,
+    };
+    // Deeper mounts are reported with their own zones.
+    mounts.retain(|mount| mount.via.len() == 1);
+    if !mounts.is_empty() {
+        // A node without subzones ignores the filter, and lists every mount both times.
+        let subzones = list(MountFilter::Subzones).await?;
+        mounts.retain(|mount| subzones.iter().all(|it| it.via != mount.via));
+    }
+    let risks = mounts.iter().map(|mount| {
+        let place = format!("{} in the zone {}", mount.path, zone.name);
+        Check::Splits.risk(
+            format!("An earlier release split off {place}, so the roles, restrictions, hooks, quotas and retention above it do not apply there."),
+            format!("{} zones adopt {}", zone.nexus, shell_word(&mount.path)),
+        )
     });
     Ok(risks.collect())
 }

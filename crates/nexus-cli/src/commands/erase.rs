@@ -29,6 +29,9 @@ pub struct Erase {
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
+    /// Also erase in mounted zones that are not subzones; needs an admin key of the root zone
+    #[arg(long)]
+    cross_mounts: bool,
 }
 
 impl Erase {
@@ -38,6 +41,7 @@ impl Erase {
             client.call(ask!(ErasePath {
                 path: self.path.to_string(),
                 confirm: self.path.to_string(),
+                cross_mounts: self.cross_mounts,
                 dry_run
             }))
         };
@@ -45,6 +49,8 @@ impl Erase {
             confirm(&erase(true).await?)?;
         }
         let report = erase(self.dry_run).await?;
+        // The report names these mounts itself.
+        drop(app.left_out.take());
         if !report.unfinished.is_empty() {
             app.exit = Exit::Failure;
         }

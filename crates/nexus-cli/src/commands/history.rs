@@ -98,6 +98,9 @@ impl History {
 
 /// Returns the log record of a deletion if it names only a directory above the deleted path.
 async fn record_above(client: &Client, deletion: &Deletion) -> Option<Record> {
+    let client = client
+        .clone()
+        .noting_left_out(nexus_client::LeftOut::default());
     let mut path = deletion.path.as_str();
     while !path.is_empty() {
         let mut records = client.log_all(LogQuery {

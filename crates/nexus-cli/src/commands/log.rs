@@ -8,7 +8,6 @@ use nexus_client::{Change, ChangeKind, LogQuery, Record, Result, Timestamp};
 use crate::app::App;
 use crate::format;
 use crate::location::RemotePath;
-use crate::mounts::note_left_out;
 use crate::points;
 use crate::style::{Paint, Style};
 
@@ -76,17 +75,9 @@ impl Log {
         let client = app.client().await?;
         let most = if self.all { usize::MAX } else { self.limit };
         let query = self.query(most, app.now)?;
-        let path = query.path_prefix.clone().unwrap_or_else(|| "/".to_owned());
         app.out
             .show_stream(client.log_all(query).take(most), text)
             .await?;
-        app.out.flush()?;
-        note_left_out(
-            &client,
-            &path,
-            "each has its own log, at the path of its mount point",
-        )
-        .await;
         Ok(())
     }
 

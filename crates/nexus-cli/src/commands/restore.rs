@@ -10,7 +10,6 @@ use super::undo::{check_supported, job};
 use crate::app::App;
 use crate::format::shell_word;
 use crate::location::RemotePath;
-use crate::mounts::note_left_out;
 use crate::points;
 use crate::shared_args::RevertArguments;
 
@@ -42,6 +41,9 @@ pub struct Restore {
     /// Restore only this path inside the directory; may be given more than once
     #[arg(long = "path", value_name = "PATH")]
     paths: Vec<String>,
+    /// Also restore the independent zones that are mounted below the directory
+    #[arg(long)]
+    cross_mounts: bool,
     #[command(flatten)]
     how: RevertArguments,
 }
@@ -69,6 +71,7 @@ impl Restore {
             at,
             only_deleted: self.deleted,
             paths: self.paths,
+            cross_mounts: self.cross_mounts,
             restore_times: self.how.restore_times,
             dry_run: self.how.dry_run,
             durability: self.how.durability.into(),
@@ -94,7 +97,6 @@ pub(super) async fn send(app: &mut App, mut request: RestoreRequest, again: &str
     }
     request.allow_job = true;
     let report = client.call(request.clone()).await?;
-    note_left_out(&client, &request.path, "restore each by its own path").await;
     let outcome = job::follow(app, report, again).await?;
     let asked = Asked {
         verb: "restored",

@@ -11,7 +11,6 @@ use super::log::{PAGE, changes_files};
 use crate::app::App;
 use crate::format::{count, printable, rfc3339};
 use crate::location::RemotePath;
-use crate::mounts::note_left_out;
 use crate::style::Style;
 use crate::{points, report};
 
@@ -76,8 +75,6 @@ impl Sessions {
             )?;
         }
         app.out.flush()?;
-        let path = self.path.as_ref().map_or("/", RemotePath::as_str);
-        note_left_out(&client, path, "name a mount point to see its sessions").await;
         if totals.has_more_sessions {
             report::warn("there are more sessions; raise --limit to see them");
         }

@@ -1,8 +1,10 @@
 //! `nexus snapshots`: creates, lists, compares, restores and deletes snapshots.
 
 use clap::{Args, Subcommand};
-use nexus_api::{Restore as RestoreRequest, ask};
-use nexus_client::{At, NewSnapshot, Result, SnapshotQuery, SnapshotUpdate};
+use nexus_api::{
+    CreateSnapshot, DeleteSnapshot, GetSnapshot, Restore as RestoreRequest, UpdateSnapshot, ask,
+};
+use nexus_client::{Error, Result, SnapshotQuery};
 
 use crate::app::App;
 use crate::commands::diff::Diff;
@@ -30,6 +32,9 @@ Examples:
 pub struct Snapshot {
     #[command(subcommand)]
     action: Action,
+    /// The directory of the named snapshot, if its name alone does not find it
+    #[arg(long = "in", value_name = "PATH", global = true)]
+    within: Option<RemotePath>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -92,6 +97,9 @@ struct Create {
     /// When the snapshot expires: a time, or a duration such as 12h or 30d
     #[arg(long, value_name = "WHEN")]
     expires: Option<String>,
+    /// Also include the independent zones that are mounted below the directory
+    #[arg(long)]
+    cross_mounts: bool,
 }
 
 #[derive(Args, Debug)]
@@ -119,6 +127,9 @@ struct Restore {
     name: String,
     /// Restore only these paths, which are absolute or relative to the snapshot's directory
     paths: Vec<String>,
+    /// Also restore the independent zones that are mounted below the directory
+    #[arg(long)]
+    cross_mounts: bool,
     #[command(flatten)]
     how: RevertArguments,
 }
@@ -147,24 +158,32 @@ struct Update {
 
 impl Snapshot {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let path = self.within.as_ref().map(ToString::to_string);
         match self.action {
+            Action::Create(_) | Action::List(_) if path.is_some() => Err(Error::invalid(
+                "--in applies only to the name of an existing snapshot; give the directory as an argument",
+            )),
             Action::Create(create) => create.run(app).await,
             Action::List(list) => list.run(app).await,
             Action::Show { name } => {
-                let snapshot = app.client().await?.snapshot(&name).await?;
+                let snapshot = find(app, &name, path).await?;
                 show(app, &snapshot)
             }
             Action::Diff { name, to } => {
-                let from = app.client().await?.snapshot(&name).await?;
+                let from = find(app, &name, path).await?;
                 Diff::between(&from.path, name, to).run(app).await
             }
-            Action::Restore(restore) => restore.run(app).await,
-            Action::Update(update) => update.run(app).await,
-            Action::Pin { name } => pin(app, &name, true).await,
-            Action::Unpin { name } => pin(app, &name, false).await,
+            Action::Restore(restore) => restore.run(app, path).await,
+            Action::Update(update) => update.run(app, path).await,
+            Action::Pin { name } => pin(app, name, path, true).await,
+            Action::Unpin { name } => pin(app, name, path, false).await,
             Action::Delete { names } => {
                 for name in names {
-                    let gone = app.client().await?.delete_snapshot(&name).await?;
+                    let delete = ask!(DeleteSnapshot {
+                        name,
+                        path: path.clone()
+                    });
+                    let gone = app.client().await?.call(delete).await?;
                     app.out.show_value(&gone, |_| {
                         crate::report::confirmation(format!(
                             "deleted {}, r{} of {}",
@@ -181,15 +200,17 @@ impl Snapshot {
 impl Create {
     async fn run(self, app: &mut App) -> Result<()> {
         let expires = app.optional_moment(self.expires.as_deref()).await?;
-        let new = NewSnapshot {
+        let new = ask!(CreateSnapshot {
+            path: self.path.to_string(),
+            cross_mounts: self.cross_mounts,
             name: self.name,
             description: self.description,
             tags: self.tags,
             pinned: self.pin,
             expires,
-        };
+        });
         let client = app.client().await?;
-        let made = client.create_snapshot(self.path.as_str(), new).await?;
+        let made = client.call(new).await?;
         show(app, &made)
     }
 }
@@ -206,15 +227,13 @@ impl List {
 }
 
 impl Restore {
-    async fn run(self, app: &mut App) -> Result<()> {
-        let client = app.client().await?;
-        let snapshot = client.snapshot(&self.name).await?;
-        // Use the revision rather than the name, which may refer to another snapshot by now.
-        let at = At::revision(snapshot.revision);
+    async fn run(self, app: &mut App, path: Option<String>) -> Result<()> {
+        let snapshot = find(app, &self.name, path).await?;
         let request = ask!(RestoreRequest {
             path: snapshot.path,
-            at,
+            at: self.name.into(),
             paths: self.paths,
+            cross_mounts: self.cross_mounts,
             restore_times: self.how.restore_times,
             dry_run: self.how.dry_run,
             durability: self.how.durability.into(),
@@ -224,29 +243,39 @@ impl Restore {
 }
 
 impl Update {
-    async fn run(self, app: &mut App) -> Result<()> {
+    async fn run(self, app: &mut App, path: Option<String>) -> Result<()> {
         let expires = match self.expires {
             Some(when) => Some(Some(app.moment(&when).await?)),
             None => self.never_expires.then_some(None),
         };
-        let update = SnapshotUpdate {
+        let update = ask!(UpdateSnapshot {
+            name: self.name,
+            path,
             description: self.description,
             tags: (self.no_tags || !self.tags.is_empty()).then_some(self.tags),
-            pinned: None,
             expires,
-        };
+        });
         let client = app.client().await?;
-        let changed = client.update_snapshot(&self.name, update).await?;
+        let changed = client.call(update).await?;
         show(app, &changed)
     }
 }
 
-async fn pin(app: &mut App, name: &str, pinned: bool) -> Result<()> {
-    let update = SnapshotUpdate {
-        pinned: Some(pinned),
-        ..SnapshotUpdate::default()
-    };
-    let changed = app.client().await?.update_snapshot(name, update).await?;
+async fn find(app: &mut App, name: &str, path: Option<String>) -> Result<nexus_client::Snapshot> {
+    let name = name.to_owned();
+    app.client()
+        .await?
+        .call(ask!(GetSnapshot { name, path }))
+        .await
+}
+
+async fn pin(app: &mut App, name: String, path: Option<String>, pinned: bool) -> Result<()> {
+    let update = ask!(UpdateSnapshot {
+        name,
+        path,
+        pinned: Some(pinned)
+    });
+    let changed = app.client().await?.call(update).await?;
     show(app, &changed)
 }
 

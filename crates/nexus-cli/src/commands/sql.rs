@@ -55,6 +55,12 @@ pub struct Sql {
     /// Do not wait for the tables to catch up with the newest changes
     #[arg(long)]
     stale: bool,
+    /// Leave out all mounted zones, which is faster
+    #[arg(long, conflicts_with = "schema")]
+    no_mounts: bool,
+    /// Also include the mounted zones that are not subzones
+    #[arg(long, conflicts_with_all = ["schema", "no_mounts"])]
+    cross_mounts: bool,
 }
 
 impl Sql {
@@ -72,7 +78,9 @@ impl Sql {
             sql,
             limit: Some(self.limit),
             timeout_ms: u64::try_from(self.timeout.as_millis()).ok(),
-            stale: self.stale
+            stale: self.stale,
+            no_mounts: self.no_mounts,
+            cross_mounts: self.cross_mounts
         });
         let answer = client.call(asked).await?;
         let text = |style| {

@@ -209,6 +209,8 @@ async fn note_other_parts(client: &Client, undo: &UndoRequest) {
         in_parts: true,
     });
     let records = client
+        .clone()
+        .noting_left_out(nexus_client::LeftOut::default())
         .call(log)
         .await
         .map(|page| page.records)

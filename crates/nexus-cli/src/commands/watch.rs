@@ -71,8 +71,8 @@ pub struct Watch {
     /// Report changes only once they are durable; --cursor implies this
     #[arg(long)]
     durable: bool,
-    /// Also follow the zones that are mounted below the one directory given. With --json, each event
-    /// has a `cursor` to pass to --resume
+    /// Follow every zone that is mounted below the one directory given, not only subzones. With --json,
+    /// each event has a `cursor` to pass to --resume
     #[arg(long, conflicts_with_all = ["kind", "actor", "session", "after", "cursor", "durable", "exec"])]
     mounts: bool,
     /// With --mounts, continue after the event that had this cursor
@@ -106,13 +106,6 @@ impl Watch {
                 note(&format!("nothing matches {pattern} yet: {why}"));
             }
         }
-        let base = resuming::base_of(
-            self.patterns
-                .first()
-                .map(|it| patterns::pattern(it))
-                .as_ref(),
-        );
-        crate::mounts::note_left_out(&client, &base, "add --mounts to follow them").await;
         if let Some(command) = self.exec.command() {
             let source = Source {
                 client: &client,

@@ -276,6 +276,7 @@ fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2]) -> Strin
         .any(|conflict| !conflict.resolved && matches!(&*conflict.kind, "renamed" | "kind"));
     lines.push(match (report.revision, report.applied) {
         (Some(revision), _) => format!("merged into {into} in r{revision}"),
+        (None, true) if !report.changes.is_empty() => format!("merged into {into}"),
         (None, true) => format!("{into} is already up to date with what changed in the fork after r{}", report.base),
         (None, false) if needs_target => format!(
             "nothing was merged; the fork cannot win a conflict of names or file types, so change \

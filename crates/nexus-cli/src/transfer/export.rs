@@ -5,7 +5,8 @@ use std::io::Write;
 
 use bytes::Bytes;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
-use nexus_client::{At, Client, DirEntry, FileKind, ReadOptions, Result, Stat};
+use nexus_api::path::is_within;
+use nexus_client::{At, Client, DirEntry, FileKind, Kind, ReadOptions, Result, Stat};
 
 use super::common::{SMALL_BYTES_MAX, no_attributes, pin, progress_of, whole_tree};
 use super::progress::Progress;
@@ -36,7 +37,7 @@ pub(crate) async fn export<W: Write>(
     let progress = progress_of(&client, &options.from, &at, options.watch).await?;
     let mut writer = Writer::new(out)?;
     let listed = entries(&client, options.from.clone(), at.clone()).await?;
-    let mut first_names = HashMap::new();
+    let mut first_names = FirstNames::default();
     let gathered = listed
         .map(|named| named.map(|named| named.with_kind(&mut first_names)))
         .map(|named| gather(&client, &at, named))
@@ -63,7 +64,11 @@ async fn entries(
     from: String,
     at: At,
 ) -> Result<impl Stream<Item = Result<Named>> + use<>> {
-    let stat = client.lstat(&from, at.clone()).await?;
+    let stat = match client.lstat(&from, At::latest()).await {
+        // `at` belongs to the mounted zone, and not to the one that has the mount point.
+        Ok(point) if point.mount => client.stat(&from, at.clone()).await?,
+        _ => client.lstat(&from, at.clone()).await?,
+    };
     let is_directory = stat.is_dir();
     let file_name = from.rsplit('/').next().unwrap_or_default().to_owned();
     let name = if is_directory {
@@ -93,12 +98,25 @@ fn named(entry: DirEntry, from: &str) -> Result<Named> {
     })
 }
 
+/// The first name of each file that has several. Inode numbers are unique only within a zone.
+#[derive(Default)]
+struct FirstNames {
+    /// The mount points above the current entry.
+    mounts: Vec<String>,
+    names: HashMap<(Option<String>, u64), String>,
+}
+
 impl Named {
     /// Determines the entry's type. A file whose inode is already in the archive becomes a hard
     /// link.
-    fn with_kind(self, first_names: &mut HashMap<u64, String>) -> (Self, EntryKind) {
+    fn with_kind(self, first: &mut FirstNames) -> (Self, EntryKind) {
         let stat = &self.stat;
-        let kind = match (stat.kind, first_names.get(&stat.ino)) {
+        first.mounts.retain(|mount| is_within(&self.path, mount));
+        if stat.mount {
+            first.mounts.push(self.path.clone());
+        }
+        let file = (first.mounts.last().cloned(), stat.ino);
+        let kind = match (stat.kind, first.names.get(&file)) {
             (FileKind::Directory, _) => EntryKind::Directory,
             (FileKind::Symlink, _) => EntryKind::Symlink {
                 target: stat.target.clone().unwrap_or_default(),
@@ -115,9 +133,7 @@ impl Named {
             }
         };
         if stat.links > 1 && stat.kind == FileKind::File {
-            first_names
-                .entry(stat.ino)
-                .or_insert_with(|| self.name.clone());
+            first.names.entry(file).or_insert_with(|| self.name.clone());
         }
         (self, kind)
     }
@@ -140,10 +156,22 @@ async fn gather(
     let (metadata, tags) = match is_link {
         // A symbolic link has no metadata or tags, and a hard link shares those of its file.
         true => (Vec::new(), Vec::new()),
-        false => futures::try_join!(
+        false => match futures::try_join!(
             client.metadata(&path, at.clone()),
             client.tags(&path, at.clone())
-        )?,
+        ) {
+            // The listing has left this zone out too, so its mount point is an empty directory.
+            Err(error)
+                if stat.mount
+                    && matches!(
+                        error.kind(),
+                        Kind::NotFound | Kind::InvalidArgument | Kind::PermissionDenied
+                    ) =>
+            {
+                (Vec::new(), Vec::new())
+            }
+            found => found?,
+        },
     };
     let options = ReadOptions {
         at: at.clone(),

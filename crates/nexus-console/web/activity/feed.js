@@ -58,7 +58,8 @@ export function useActivity(path, actor) {
   const load = async (/** @type {string} */ zone) => {
     if (Date.now() >= state.cache.validUntil) state.cache = newCache();
     const { byZone } = state.cache;
-    const page = await loadZone({ actor, path_prefix: zone }, state.pages, byZone.get(zone));
+    // With `since`, the node leaves out the subzones, which are loaded separately.
+    const page = await loadZone({ actor, path_prefix: zone, since: 0 }, state.pages, byZone.get(zone));
     byZone.set(zone, page);
     const sessions = page.sessions.map((it) => /** @type {Summary} */ ({ ...it, scope: it.session ? path : zone }));
     return { sessions, next: page.next };

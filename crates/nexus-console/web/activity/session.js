@@ -12,7 +12,7 @@ import { askToUndo } from "../review/undo.js";
 import { badge, button, pageHead } from "../ui/parts.js";
 import { notice, show } from "../ui/states.js";
 import { sentence, tallies, titleOf, undoneBadge } from "./story.js";
-import { fromZones, sumOf, zonesAt } from "./zones.js";
+import { bordersAt, fromZones, sumOf } from "./zones.js";
 
 /** @type {(path: string, at?: number) => Promise<string | undefined>} */
 async function stateOf(path, at) {
@@ -51,7 +51,7 @@ async function loadReview(path, selected) {
     const same = sessions.find((it) => !it.session && it.first_revision === selected.from);
     selected.to = same?.last_revision ?? selected.to;
   }
-  const zones = selected.session ? await zonesAt(path) : [path];
+  const zones = selected.session ? await bordersAt(path) : [path];
   const { parts, warnings } = await fromZones(zones, (path_prefix) =>
     get("activity/changes", { ...selected, path_prefix }),
   );

@@ -22,6 +22,17 @@ export async function zonesAt(path, { unchecked = false } = {}) {
 }
 
 /**
+ * Returns a folder, followed by the mount points below it that are not subzones.
+ * @type {(path: string) => Promise<string[]>}
+ */
+export async function bordersAt(path) {
+  const listed = get("mounts", { path, only: "borders" });
+  const mounts = await listed.catch(allow("not_found", "permission_denied", "wrong_type", "unavailable"));
+  const below = mounts?.filter((it) => it.path !== path && isWithin(it.path, path)) ?? [];
+  return [path, ...(await Promise.all(below.map((it) => (it.problem ? [it.path] : bordersAt(it.path))))).flat()];
+}
+
+/**
  * Says which zones are left out. `errors` is in the order of `paths`.
  * @type {(paths: string[], errors: unknown[]) => string[]}
  */

@@ -63,7 +63,7 @@ function Palette() {
     async (signal) => (/^[^/]/.test(text) ? findByName(text, home(), { limit: 12, signal }) : []),
     [text],
   );
-  const recent = useLoad(() => get("activity"), [], { once: true });
+  const recent = useLoad(() => get("activity", { since: 0 }), [], { once: true });
   const commands = commandsFor(text, files.data ?? [], recent.data?.sessions ?? []);
   useEffect(() => {
     document.getElementById(`command-${active}`)?.scrollIntoView({ block: "nearest" });

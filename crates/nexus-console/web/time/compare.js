@@ -1,5 +1,6 @@
 // The differences of a folder or a file between two points in time.
 
+import { zonesAt } from "../activity/zones.js";
 import { PathBar } from "../files/path-bar.js";
 import { get } from "../lib/api.js";
 import { useLoad, usePages } from "../lib/load.js";
@@ -17,17 +18,22 @@ import { h } from "../vendor/core.js";
 
 /**
  * An age such as `1h` moves, so each change has the revision with which it was compared.
+ * A revision belongs to one zone, so a folder with mounts keeps the point as it was given.
  * @type {(path: string, from: string, to?: string) => import("../lib/load.js").Paged<Api["TreeChange"] & {since: string}>}
  */
 const useChanges = (path, from, to) =>
   usePages(
-    (cursor) => get("diff/tree", { path, from, to, cursor, expand: true, limit: 10_000 }),
-    ({ changes, from }) => {
+    async (cursor) => {
+      const page = await get("diff/tree", { path, from, to, cursor, expand: true, limit: 10_000 });
+      const zones = await zonesAt(path, { unchecked: true });
+      return { ...page, since: zones.length > 1 ? from : `${page.from}` };
+    },
+    ({ changes, since }) => {
       // The tree already shows a folder whose entries were added or removed with it.
       const parents = new Set(changes.map((it) => `${it.kind} ${parentOf(it.path)}`));
       return changes
         .filter((it) => (it.old && it.new) || !parents.has(`${it.kind} ${it.path}`))
-        .map((it) => ({ ...it, since: `${from}` }));
+        .map((it) => ({ ...it, since }));
     },
     [path, from, to],
     { watch: to ? undefined : path },

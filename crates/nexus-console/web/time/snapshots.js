@@ -57,7 +57,7 @@ export function SnapshotsPage() {
       "Snapshots",
       loadedTable(snapshots, "No snapshots", {
         Name: (it) => [
-          el("a", { href: href("files", it.path, { at: it.revision }) }, it.name),
+          el("a", { href: href("files", it.path, { at: it.name }) }, it.name),
           el("p.small.muted", it.description),
         ],
         Folder: (it) => fileLink(it.path),
@@ -71,7 +71,7 @@ export function SnapshotsPage() {
               "Delete",
               name,
               "Retention may then remove the versions that only this snapshot protects.",
-              () => del("snapshots/{name}", { name }),
+              () => del("snapshots/{name}", { name, path }),
             ),
           ],
         ],

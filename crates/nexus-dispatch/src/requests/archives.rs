@@ -8,8 +8,8 @@ use nexus_kernel::{ByteStream, Result};
 use super::requests;
 
 requests! {
-    ExportArchive => ByteStream: "export_archive", Admin [Zone];
-    ImportArchive => RestoreReport: "import_archive", Admin [Zone];
+    ExportArchive => ByteStream: "export_archive", Admin [Zone; Stays];
+    ImportArchive => RestoreReport: "import_archive", Admin [Zone; Stays];
 }
 
 /// Streams the archive of the caller's zone.

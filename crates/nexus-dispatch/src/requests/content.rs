@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use nexus_api::{Changed, Operation, PathField, Policy, Routing, Row, Verb, WriteOptions};
+use nexus_api::crossing::Parts;
+use nexus_api::{AtMount, Changed, Operation, PathField, Policy, Routing, Row, Verb, WriteOptions};
 use nexus_client::Client;
 pub use nexus_client::{Content, FileBytes, ReadOptions};
 use nexus_kernel::{ByteStream, Kind, Result};
@@ -55,13 +56,29 @@ pub enum Body {
 }
 
 requests! { forwarded:
-    WriteFile => Changed: "write", Change [Path(path), retry_with_key];
+    WriteFile => Changed: "write", Change
+        [Path(path), retry_with_key; Crosses, durability(options.durability); copied by WriteFile::copy_if_whole];
+}
+
+impl WriteFile {
+    fn copy_if_whole(&self) -> Option<Self> {
+        let Body::Whole(bytes) = &self.body else {
+            return None;
+        };
+        Some(Self {
+            path: self.path.clone(),
+            body: Body::Whole(bytes.clone()),
+            options: self.options.clone(),
+        })
+    }
 }
 
 impl Operation for OpenFile {
     type Answer = Content;
     const ROW: Row = Row::new("read", Verb::Get, "", "", "internal");
-    const POLICY: Policy = Policy::new(&Self::ROW, Routing::Path).replica();
+    const POLICY: Policy = Policy::new(&Self::ROW, Routing::Path)
+        .replica()
+        .at_mount(AtMount::Crosses);
 
     fn path_within(&self, directory: &str) -> Option<&str> {
         self.path.within(directory)
@@ -70,6 +87,14 @@ impl Operation for OpenFile {
     fn reads_present(&self) -> bool {
         self.options.at.is_latest() && self.options.version.is_none()
     }
+
+    fn parts(&mut self) -> Parts<'_> {
+        Parts::default()
+            .enters(&mut self.path)
+            .at(&mut self.options.at)
+    }
+
+    nexus_api::at_mount! { Operation Crosses }
 }
 
 impl Operation for ReadFile {
@@ -84,6 +109,12 @@ impl Operation for ReadFile {
     fn reads_present(&self) -> bool {
         self.0.reads_present()
     }
+
+    fn parts(&mut self) -> Parts<'_> {
+        self.0.parts()
+    }
+
+    nexus_api::at_mount! { Operation Crosses }
 }
 
 impl Request for OpenFile {

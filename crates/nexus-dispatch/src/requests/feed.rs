@@ -6,10 +6,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, TryStreamExt};
-use nexus_api::{FeedPosition, GetRevision, Record};
+use nexus_api::crossing::{Outward, Rewriter};
+use nexus_api::{At, FeedPosition, Record};
 use nexus_client::Client;
 pub use nexus_client::{WatchQuery, WatchStart};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 pub use nexus_types::feed::FeedBatch;
 use nexus_types::feed::Segment;
 
@@ -17,7 +18,8 @@ use super::requests;
 use crate::Request;
 
 requests! { forwarded:
-    Watch => Box<dyn Feed>: "watch", Read [Zone];
+    Watch => Box<dyn Feed>: "watch", Read
+        [Zone; CrossesAndNames, rooted_globs(query.patterns), names(query.actor); copied by |_| None];
 }
 
 /// Opens the change feed.
@@ -63,7 +65,7 @@ impl Request for Watch {
                 return Err(Error::unsupported(message));
             }
             let position = match &query.start {
-                WatchStart::Now => client.call(GetRevision::default()).await?.revision.into(),
+                WatchStart::Now => end_of_feed(&client, query.patterns.first()).await?,
                 WatchStart::After(position) => *position,
                 WatchStart::Cursor(name) => client.cursor(name).await?.position,
             };
@@ -72,6 +74,25 @@ impl Request for Watch {
             Ok(Box::new(RemoteFeed { position, records }) as Box<dyn Feed>)
         })
     }
+}
+
+/// Returns the newest position of the zone that a pattern is in, which may be beyond further mounts.
+async fn end_of_feed(client: &Client, pattern: Option<&String>) -> Result<FeedPosition> {
+    let (mut zone, mut path) = (client.clone(), String::new());
+    for name in pattern
+        .map_or("", String::as_str)
+        .split_terminator('/')
+        .skip(1)
+    {
+        path = format!("{path}/{}", name.replace('\\', ""));
+        match client.lstat(&path, At::latest()).await {
+            Ok(stat) if stat.mount => zone = zone.through_mount(stat.ino),
+            Ok(_) => {}
+            Err(error) if error.kind() == Kind::Unavailable => return Err(error),
+            Err(_) => break,
+        }
+    }
+    Ok(zone.revision().await?.into())
 }
 
 struct RemoteFeed {
@@ -99,5 +120,53 @@ impl Feed for RemoteFeed {
         let segment = Segment::new(after, until, vec![record.try_into()?]);
         self.position = until.into();
         Ok(Some(FeedBatch::new(Arc::new(segment), None)))
+    }
+}
+
+/// A feed in which nothing ever changes.
+pub struct Silent(pub FeedPosition);
+
+#[async_trait]
+impl Feed for Silent {
+    fn position(&self) -> FeedPosition {
+        self.0
+    }
+
+    async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
+        tokio::time::sleep(wait).await;
+        Ok(None)
+    }
+}
+
+impl Outward for Box<dyn Feed> {
+    fn outward(&mut self, rewriter: &Arc<dyn Rewriter>) -> Result<()> {
+        let inner = std::mem::replace(self, Box::new(Silent(FeedPosition::default())));
+        let rewriter = Arc::clone(rewriter);
+        *self = Box::new(Rewritten { inner, rewriter });
+        Ok(())
+    }
+}
+
+struct Rewritten {
+    inner: Box<dyn Feed>,
+    rewriter: Arc<dyn Rewriter>,
+}
+
+#[async_trait]
+impl Feed for Rewritten {
+    fn position(&self) -> FeedPosition {
+        self.inner.position()
+    }
+
+    async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
+        let after = self.inner.position().whole_until();
+        let Some(batch) = self.inner.next_within(wait).await? else {
+            return Ok(None);
+        };
+        let (until, mut records) = (batch.position().revision, batch.into_records());
+        records.outward(&self.rewriter)?;
+        records.retain(|record| !record.changes.is_empty());
+        let segment = Arc::new(Segment::new(after, until, records));
+        Ok((!segment.records.is_empty()).then(|| FeedBatch::new(segment, None)))
     }
 }

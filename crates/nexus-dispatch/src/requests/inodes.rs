@@ -1,6 +1,9 @@
 //! The operations of the gRPC service `Inodes`, which mounts use. The protobuf messages serve
 //! directly as requests, and are documented in `inodes.proto`.
 
+use std::sync::Arc;
+
+use nexus_api::crossing::{Outward, Rewriter};
 use nexus_api::path::is_within;
 use nexus_api::{Changed, Operation, Right, Row, Stat, Verb};
 use nexus_kernel::Result;
@@ -24,6 +27,13 @@ impl<M: prost::Message + Default> Wire for Raw<M> {
     }
 }
 
+/// The messages hold inode numbers and single names, but no paths.
+impl<M> Outward for Raw<M> {
+    fn outward(&mut self, _: &Arc<dyn Rewriter>) -> Result<()> {
+        Ok(())
+    }
+}
+
 /// Declares the operations. Each entry lists the request message, the response type, the method and
 /// the required right. `makes` names the fields that identify the directory entry that the method
 /// creates.
@@ -35,6 +45,8 @@ macro_rules! methods {
                 right: Right::$right,
                 ..Row::new($method, Verb::Post, "", $method, "internal")
             };
+            // These have no paths, and cross only the mounts that `Caller::via` names.
+            nexus_api::policy! { Operation: Zone; Crosses; copied by |_| None }
 
             // Only `/__sys__` matters for routing, and it can be recognised without a lookup
             // because inode 1 is the root.

@@ -11,17 +11,19 @@ use super::requests;
 use crate::Request;
 
 requests! {
-    GetMemory => Memory: "get_memory", Read [Path(path)];
-    LocateMemory => Vec<String>: "locate_memory", Read [Zone];
-    CheckLanguageModel => (): "check_language_model", Read [Zone];
-    CreateSkill => SkillList: "create_skill", Change [Zone];
+    GetMemory => Memory: "get_memory", Read [Path(path); Crosses];
+    ForgetFormer => (): "forget_former", Admin [Zone; Stays];
+    LocateMemory => Vec<String>: "locate_memory", Read [Zone; Stays];
+    CheckLanguageModel => (): "check_language_model", Read [Zone; Stays];
+    CreateSkill => SkillList: "create_skill", Change [Zone; Stays];
 }
 
 requests! { forwarded:
-    LocateSkillFile => Option<String>: "locate_skill_file", Read [Zone];
+    LocateSkillFile => Option<String>: "locate_skill_file", Read [Zone; Stays];
 }
 
 /// Reads a memory.
+#[derive(Clone)]
 pub struct GetMemory {
     /// The path of the memory.
     pub path: String,
@@ -30,6 +32,9 @@ pub struct GetMemory {
 /// Returns the path that the caller's memory with this name has, or would have, in each of the
 /// given scopes where it can exist.
 pub struct LocateMemory(pub String, pub Vec<MemoryScope>);
+
+/// Erases the history of the memory that had this path before its directory was split off.
+pub struct ForgetFormer(pub String);
 
 /// Fails with `Unsupported` unless the node has a language model.
 pub struct CheckLanguageModel;

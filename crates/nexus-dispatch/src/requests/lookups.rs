@@ -1,22 +1,23 @@
 //! Internal read-only requests about globs, file versions and snapshots.
 
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use nexus_api::{
     At, LineageDirection, LineageEntry, ListVersions, Snapshot, TraceLineage, Version, ask,
 };
-use nexus_client::Client;
-use nexus_kernel::Result;
+use nexus_client::{Client, SnapshotQuery};
+use nexus_kernel::{Error, Result};
 
 use super::requests;
 use crate::Request;
 
 requests! {
-    FindMissingGlobBase => Option<String>: "find_missing_glob_base", Read [Below(path) at(at), replica];
-    GetNumberedSnapshot => Snapshot: "get_numbered_snapshot", Read [Path(path)];
+    FindMissingGlobBase => Option<String>: "find_missing_glob_base", Read [Below(path) at(at), replica; Stays];
 }
 
 requests! { forwarded:
-    ListVersionSources => Vec<(Version, Option<LineageEntry>)>: "version_sources", Read [Path(path), replica];
+    GetNumberedSnapshot => Snapshot: "get_numbered_snapshot", Read [Path(path); Crosses];
+    ListVersionSources => Vec<(Version, Option<LineageEntry>)>: "version_sources", Read [Path(path), replica; Crosses];
 }
 
 /// Returns the directory that every match of a glob would be in, if that directory does not exist.
@@ -71,9 +72,34 @@ impl Request for ListVersionSources {
 }
 
 /// Finds a snapshot by its number.
+#[derive(Clone)]
 pub struct GetNumberedSnapshot {
     /// The path of the directory.
     pub path: String,
     /// The number among the snapshots of that directory.
     pub number: u64,
+}
+
+impl Request for GetNumberedSnapshot {
+    /// gRPC has no such method, so the directory's snapshots are listed.
+    fn send(self, client: Client) -> BoxFuture<'static, Result<Self::Answer>> {
+        let Self { path, number } = self;
+        Box::pin(async move {
+            let directory = client.stat(&path, At::latest()).await?.ino;
+            let mut all = client.snapshots(SnapshotQuery {
+                path: Some(path.clone()),
+                tag: None,
+            });
+            while let Some(snapshot) = all.try_next().await? {
+                if (snapshot.directory, snapshot.number) == (directory, number) {
+                    return Ok(snapshot);
+                }
+            }
+            Err(Error::not_found(
+                "the directory has no snapshot with this number; list its snapshots",
+            )
+            .with("path", path)
+            .with("number", number))
+        })
+    }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
+use nexus_api::crossing::Parts;
 use nexus_client::Client;
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_types::objects::*;
@@ -31,8 +32,10 @@ type Encoder = fn(&mut AnyAnswer) -> Bytes;
 
 /// Declares the requests that can be sent to another node.
 macro_rules! in_bucket {
-    ($($request:ty => $answer:ty: $name:literal, $right:ident;)*) => {
-        requests! { forwarded: $(InBucket<$request> => $answer: $name, $right [Path(bucket)];)* }
+    ($($request:ty => $answer:ty: $name:literal, $right:ident [$($rule:tt)*];)*) => {
+        requests! { forwarded:
+            $(InBucket<$request> => $answer: $name, $right [Path(bucket); $($rule)*; copied by |_| None];)*
+        }
 
         $(impl Request for InBucket<$request> {
             fn send(self, client: Client) -> BoxFuture<'static, Result<$answer>> {
@@ -59,21 +62,38 @@ macro_rules! in_bucket {
 }
 
 in_bucket! {
-    ReadObject => OpenedObject: "read_object", Read;
-    ListObjects => ObjectPage: "list_objects", Read;
-    PutObject => Object: "put_object", Change;
-    TagObject => Object: "tag_object", Change;
-    DeleteObjects => DeletedObjects: "delete_objects", Change;
-    BeginMultipart => u64: "begin_multipart", Change;
-    GetMultipart => Multipart: "get_multipart", Read;
-    ListMultiparts => Vec<(UploadName, Multipart)>: "list_multiparts", Read;
-    PutPart => Part: "put_part", Change;
-    CompleteMultipart => Object: "complete_multipart", Change;
-    AbortMultipart => (): "abort_multipart", Change;
+    ReadObject => OpenedObject: "read_object", Read [Crosses];
+    ListObjects => ObjectPage: "list_objects", Read [FansOut];
+    PutObject => Object: "put_object", Change [Crosses by parts_of_object];
+    TagObject => Object: "tag_object", Change [Crosses];
+    DeleteObjects => DeletedObjects: "delete_objects", Change [FansOut];
+    BeginMultipart => u64: "begin_multipart", Change [Crosses];
+    GetMultipart => Multipart: "get_multipart", Read [Crosses];
+    ListMultiparts => Vec<(UploadName, Multipart)>: "list_multiparts", Read [FansOut];
+    PutPart => Part: "put_part", Change [Crosses by parts_of_part];
+    CompleteMultipart => Object: "complete_multipart", Change [Crosses];
+    AbortMultipart => (): "abort_multipart", Change [Crosses];
 }
 
 requests! {
-    InBucket<DeleteBucket> => (): "delete_bucket", Change [Path(bucket)];
+    InBucket<DeleteBucket> => (): "delete_bucket", Change [Path(bucket); Crosses as entries; copied by |_| None];
+}
+
+fn parts_of_object(put: &mut InBucket<PutObject>) -> Parts<'_> {
+    let parts = Parts::default().enters(&mut put.bucket);
+    match (&mut put.request.content, &mut put.request.copied_from) {
+        (ObjectContent::Shared(source, ..), _) => parts.enters(source),
+        (_, Some(source)) => parts.entries(&mut source.path),
+        (_, None) => parts,
+    }
+}
+
+fn parts_of_part(put: &mut InBucket<PutPart>) -> Parts<'_> {
+    let parts = Parts::default().enters(&mut put.bucket);
+    match &mut put.request.copied_from {
+        Some(source) => parts.entries(&mut source.path),
+        None => parts,
+    }
 }
 
 impl AnyAnswer {

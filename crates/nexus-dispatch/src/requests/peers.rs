@@ -18,6 +18,7 @@ macro_rules! methods {
                 right: Right::$right,
                 ..Row::new($method, Verb::Post, "", $method, "internal")
             };
+            nexus_api::policy! { Operation: Zone; Stays }
         }
     )*};
 }

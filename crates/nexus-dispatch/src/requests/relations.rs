@@ -9,13 +9,13 @@ use serde_json::{Map, Value};
 use super::requests;
 
 requests! {
-    Relate => (String, Revision): "relate", Change [Zone];
-    Unrelate => bool: "unrelate", Change [Zone];
-    ListRelationships => Vec<Relationship>: "list_relationships", Read [Zone];
-    Decide => Verdict: "decide", Read [Zone];
-    SearchEntities => (Vec<Entity>, Option<String>): "search_entities", Read [Zone];
-    ListNamespaces => Vec<Namespace>: "list_namespaces", Admin [Zone];
-    SetNamespace => bool: "set_namespace", Admin [Zone];
+    Relate => (String, Revision): "relate", Change [Zone; Stays];
+    Unrelate => bool: "unrelate", Change [Zone; Stays];
+    ListRelationships => Vec<Relationship>: "list_relationships", Read [Zone; Stays];
+    Decide => Verdict: "decide", Read [Zone; Stays];
+    SearchEntities => (Vec<Entity>, Option<String>): "search_entities", Read [Zone; Stays];
+    ListNamespaces => Vec<Namespace>: "list_namespaces", Admin [Zone; Stays];
+    SetNamespace => bool: "set_namespace", Admin [Zone; Stays];
 }
 
 /// A subject, a relation or permission, and an object.

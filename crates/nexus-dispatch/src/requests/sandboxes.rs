@@ -8,10 +8,10 @@ use nexus_kernel::Timestamp;
 use super::requests;
 
 requests! {
-    ListSandboxes => Vec<SandboxInfo>: "list_sandboxes", Read [Zone];
-    CreateSandbox => SandboxInfo: "create_sandbox", Change [Zone];
-    ControlSandbox => SandboxInfo: "control_sandbox", Change [Zone];
-    RunInSandbox => Ran: "run_in_sandbox", Change [Zone];
+    ListSandboxes => Vec<SandboxInfo>: "list_sandboxes", Read [Zone; Stays];
+    CreateSandbox => SandboxInfo: "create_sandbox", Change [Zone; Stays];
+    ControlSandbox => SandboxInfo: "control_sandbox", Change [Zone; Stays];
+    RunInSandbox => Ran: "run_in_sandbox", Change [Zone; Stays];
 }
 
 /// Lists the caller's sandboxes. Like the other sandbox requests, it fails if the caller may not

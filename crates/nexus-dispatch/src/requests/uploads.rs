@@ -6,10 +6,10 @@ use nexus_kernel::{ByteStream, Error, Result, Timestamp};
 use super::requests;
 
 requests! {
-    BeginUpload => Upload: "begin_upload", Change [Path(path)];
-    GetUpload => Upload: "get_upload", Read [Zone];
-    ContinueUpload => (Upload, Option<Changed>): "continue_upload", Change [Path(path)];
-    DeleteUpload => (): "delete_upload", Change [Zone];
+    BeginUpload => Upload: "begin_upload", Change [Path(path); Stays];
+    GetUpload => Upload: "get_upload", Read [Zone; Stays];
+    ContinueUpload => (Upload, Option<Changed>): "continue_upload", Change [Path(path); Stays];
+    DeleteUpload => (): "delete_upload", Change [Zone; Stays];
 }
 
 /// The state of an upload.

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use nexus_kernel::{Error, Result};
-use nexus_store_api::{Cell, QueryLimits, Rows};
+use nexus_store_api::tables::ColumnKind;
+use nexus_store_api::{Cell, ExtraRows, QueryLimits, Rows};
 use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgConnectOptions, PgConnection, PgPool, PgRow};
 use sqlx::{AssertSqlSafe, Column, Executor, Postgres, Row, SqlSafeStr, Statement, TypeInfo};
@@ -25,6 +26,7 @@ const GRACE: Duration = Duration::from_secs(10);
 /// three, which sqlx sets at login.
 const SETTINGS: Settings = &[
     ("cursor_tuple_fraction", "1"),
+    ("standard_conforming_strings", "on"),
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO, MDY"),
     ("TimeZone", "UTC"),
@@ -89,7 +91,12 @@ impl Reader {
     }
 
     /// Runs a query. Dropping the future stops the query.
-    pub(super) async fn run_query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+    pub(super) async fn run_query(
+        &self,
+        sql: &str,
+        extra: ExtraRows,
+        limits: QueryLimits,
+    ) -> Result<Rows> {
         let asked = async {
             let (connection, process) = self.connection().await?;
             let mut running = Running {
@@ -98,7 +105,7 @@ impl Reader {
                 pool: self.0.clone(),
                 runtime: Handle::current(),
             };
-            let found = rows(running.connection.insert(connection), sql, limits).await;
+            let found = rows(running.connection.insert(connection), sql, extra, limits).await;
             running.connection = None;
             found.map_err(|error| convert_error(&error, limits))?
         };
@@ -149,6 +156,7 @@ impl Drop for Running {
 async fn rows(
     connection: &mut PgConnection,
     sql: &str,
+    extra: ExtraRows,
     limits: QueryLimits,
 ) -> sqlx::Result<Result<Rows>> {
     let begin = format!(
@@ -167,11 +175,13 @@ async fn rows(
         .iter()
         .map(|column| column.name().to_owned());
     let mut result_set = ResultSet::new(columns.collect(), limits);
+    let (sql, arrays) = with_rows(sql, extra);
     let declare = format!("DECLARE question NO SCROLL CURSOR FOR {sql}");
-    match connection
-        .execute(sqlx::query(AssertSqlSafe(declare)))
-        .await
-    {
+    let mut declare = sqlx::query::<Postgres>(AssertSqlSafe(declare));
+    for array in arrays {
+        declare = declare.bind(array);
+    }
+    match connection.execute(declare).await {
         // The statement was prepared successfully, so a syntax error means that it cannot be a
         // cursor.
         Err(sqlx::Error::Database(said)) if said.code().as_deref() == Some("42601") => {
@@ -192,6 +202,46 @@ async fn rows(
         }
     }
     Ok(Ok(result_set.found))
+}
+
+/// Hides tables behind common table expressions that also have the extra rows. Each column is a
+/// parameter, because other sessions of the role can read the text of a statement.
+fn with_rows(sql: &str, extra: ExtraRows) -> (String, Vec<Vec<Option<String>>>) {
+    let (mut tables, mut arrays) = (Vec::new(), Vec::<Vec<Option<String>>>::new());
+    for (table, rows) in extra {
+        let (name, first, mut columns) = (table.name, arrays.len(), Vec::new());
+        for column in table.columns {
+            let kind = match column.kind {
+                ColumnKind::Text => "text",
+                ColumnKind::Integer => "bigint",
+                ColumnKind::Time => "timestamptz",
+            };
+            arrays.push(Vec::with_capacity(rows.len()));
+            columns.push(format!("${}::text[]::{kind}[]", arrays.len()));
+        }
+        for row in rows {
+            for (array, cell) in arrays[first..].iter_mut().zip(row) {
+                array.push(match cell {
+                    Cell::Null => None,
+                    Cell::Integer(number) => Some(number.to_string()),
+                    Cell::Real(number) => Some(number.to_string()),
+                    Cell::Text(text) => Some(text),
+                });
+            }
+        }
+        let columns = columns.join(", ");
+        tables.push(format!(
+            "{name} AS (TABLE {name} UNION ALL SELECT * FROM unnest({columns}))"
+        ));
+    }
+    if tables.is_empty() {
+        return (sql.to_owned(), arrays);
+    }
+    let tables = tables.join(", ");
+    (
+        format!("WITH {tables} SELECT * FROM ({sql}\n) AS question"),
+        arrays,
+    )
 }
 
 fn cells(row: &PgRow) -> sqlx::Result<Vec<Cell>> {

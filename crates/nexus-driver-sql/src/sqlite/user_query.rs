@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use nexus_kernel::{Error, Result};
 use nexus_resources::cpu::{Queue, check_wanted};
 use nexus_resources::memory;
-use nexus_store_api::{Cell, QueryLimits, Rows};
+use nexus_store_api::{Cell, ExtraRows, QueryLimits, Rows};
 use rusqlite::functions::FunctionFlags;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
@@ -59,9 +59,14 @@ static QUERIES: LazyLock<Queue> = LazyLock::new(Queue::for_all_cores);
 const QUERY_BYTES: u64 = 8 << 20;
 
 /// Runs a query. Dropping the future stops the query.
-pub(super) async fn run_query(file: PathBuf, sql: String, limits: QueryLimits) -> Result<Rows> {
+pub(super) async fn run_query(
+    file: PathBuf,
+    sql: String,
+    extra: ExtraRows,
+    limits: QueryLimits,
+) -> Result<Rows> {
     let stops = || check_wanted().is_err();
-    let work = QUERIES.run(move || rows(&confined(&file, stops)?, &sql, limits));
+    let work = QUERIES.run(move || rows(&confined(&file, extra, stops)?, &sql, limits));
     let found = tokio::time::timeout(limits.time, memory::within(QUERY_BYTES, work)).await;
     let found = found.map_err(|_| too_slow(limits.time))??;
     found.map_err(|error| convert_error(error, limits))
@@ -69,6 +74,7 @@ pub(super) async fn run_query(file: PathBuf, sql: String, limits: QueryLimits) -
 
 fn confined(
     file: &Path,
+    extra: ExtraRows,
     stops: impl FnMut() -> bool + Send + 'static,
 ) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
@@ -82,8 +88,36 @@ fn confined(
     connection.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, PATTERN_BYTES_MAX)?;
     add_mathematics(&connection)?;
     connection.progress_handler(STEPS, Some(stops))?;
+    add_rows(&connection, extra)?;
     connection.authorizer(Some(only_reading))?;
     Ok(connection)
+}
+
+/// Hides tables behind temporary views that also have the extra rows, and end with the connection.
+fn add_rows(connection: &Connection, extra: ExtraRows) -> rusqlite::Result<()> {
+    for (table, rows) in extra {
+        let (name, places) = (table.name, vec!["?"; table.columns.len()].join(", "));
+        connection.execute_batch(&format!(
+            "BEGIN; CREATE TEMP TABLE extra_{name} AS SELECT * FROM main.{name} LIMIT 0; \
+             CREATE TEMP VIEW {name} AS SELECT * FROM main.{name} UNION ALL SELECT * FROM extra_{name}"
+        ))?;
+        let mut insert =
+            connection.prepare(&format!("INSERT INTO extra_{name} VALUES ({places})"))?;
+        for row in rows {
+            let values = row.into_iter().map(|cell| match cell {
+                Cell::Null => Value::Null,
+                Cell::Integer(number) => Value::Integer(number),
+                Cell::Real(number) => Value::Real(number),
+                Cell::Text(text) => Value::Text(text),
+            });
+            insert.execute(rusqlite::params_from_iter(values))?;
+        }
+        let key = table.columns[0].name;
+        connection.execute_batch(&format!(
+            "CREATE INDEX extra_{name}_key ON extra_{name} ({key}); COMMIT"
+        ))?;
+    }
+    Ok(())
 }
 
 /// Registers the mathematical functions, which the `build.rs` of libsqlite3-sys omits from SQLite.

@@ -199,7 +199,7 @@ impl Node for ModelNode {
             .collect()
     }
 
-    async fn create_zone(&self, name: &str) -> Result<NewKey> {
+    async fn create_zone(&self, name: &str, _: Option<String>) -> Result<NewKey> {
         let mut open = self.open.lock().await;
         if self.disk.lock().contains_key(name) {
             return Err(Error::already_exists("the zone exists"));

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
+use nexus_api::crossing::Rewriter;
 use nexus_api::{GetSharing, Operation};
 use nexus_dispatch::requests::{Feed, Watch, WatchStart};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
@@ -17,7 +18,6 @@ use crate::mounts::globs;
 use crate::mounts::idempotency;
 use crate::mounts::mapping::{Mapping, Side};
 use crate::mounts::names;
-use crate::mounts::rules::rule_of;
 use crate::site::Site;
 
 #[compile_once]
@@ -61,12 +61,12 @@ impl Site {
         mut caller: Caller,
         mut request: AnyRequest,
     ) -> Result<AnyAnswer> {
-        let Some(rule) = rule_of(&request) else {
+        if !request.policy.at_mount.crosses() {
             return Err(
                 Error::denied("a mount gives access to files only; use a key of the zone")
                     .with("operation", request.row.name),
             );
-        };
+        }
         check_watch(&request)?;
         let mapping = Arc::new(Mapping {
             outer: "/".to_owned(),
@@ -79,7 +79,7 @@ impl Site {
             side: Side::Entrance { home },
             _keeps: Some(Box::new(Arc::clone(&self.node))),
         });
-        let parts = (rule.parts)(&mut request);
+        let (rewrite, parts) = (request.rewrite, request.parts());
         for (path, _) in parts.paths {
             path.truncate(normalize(path)?.len());
             mapping.inward(path);
@@ -97,7 +97,7 @@ impl Site {
         }
         let answer = self.serve_tree(&caller, request).await;
         let mut answer = answer.map_err(|error| mapping.error(error))?;
-        (rule.answer)(&mut answer, &mapping)?;
+        rewrite(&mut answer, &(mapping as Arc<dyn Rewriter>))?;
         Ok(answer)
     }
 }

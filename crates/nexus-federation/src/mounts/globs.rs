@@ -2,9 +2,28 @@
 
 use nexus_api::path::below;
 use nexus_api::quoting::literal_glob;
+use nexus_fs::PathPattern;
 
 fn components(text: &str) -> impl Iterator<Item = &str> + Clone {
     text.split('/').filter(|name| !matches!(*name, "" | "."))
+}
+
+/// Returns the deepest path that contains everything that a pattern selects.
+pub(crate) fn start_of(glob: &str) -> String {
+    match PathPattern::new(glob, "/") {
+        Ok(pattern) => pattern.literal().unwrap_or_else(|| pattern.base_dir()),
+        // The zone reads a malformed glob as a path.
+        Err(_) => glob.to_owned(),
+    }
+}
+
+/// Returns whether the patterns of a hook or a watch may select something below a directory.
+pub(crate) fn may_reach(globs: &[String], directory: &str) -> bool {
+    let reaches = |glob: &String| match PathPattern::new(glob, "/") {
+        Ok(pattern) => pattern.with_trees().may_match_below(directory),
+        Err(_) => below(directory, glob).or(below(glob, directory)).is_some(),
+    };
+    globs.is_empty() || globs.iter().any(reaches)
 }
 
 /// Returns what is left of a glob, which is absolute or relative to `base`, below `directory`. That
@@ -42,8 +61,6 @@ pub(crate) fn narrowed(glob: &str, point: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use nexus_fs::PathPattern;
-
     use super::*;
 
     #[test]

@@ -4,10 +4,34 @@
 //! the client sent. A retry after a zone has moved would therefore look like another request with the
 //! same key. Between members, the key carries the request's identity too.
 
+use nexus_api::Retry;
 use nexus_dispatch::Caller;
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+
+use crate::site::Site;
 
 /// Neither a hash nor the id that a client gives to a call without a key contains this.
 const SEPARATOR: char = '/';
+
+#[compile_once]
+impl Site {
+    /// Returns whether a request repeats one that this zone applied before a split. The zone must then
+    /// answer from its receipt, wherever the paths lead now.
+    pub(crate) async fn repeats_across_split(&self, caller: &Caller, retry: Retry) -> Result<bool> {
+        let is_keyed = retry == Retry::WithKey && caller.via.is_empty();
+        let Some(change) = caller.idempotency.as_ref().filter(|_| is_keyed) else {
+            return Ok(false);
+        };
+        let files = self.state.files(&caller.context);
+        let Some(used) = files.idempotency_key_used_at(&change.key).await? else {
+            return Ok(false);
+        };
+        let mounts = self.state.mounts.all();
+        let mut splits = mounts.values().filter_map(|mount| mount.split);
+        Ok(splits.any(|split| used.0 <= split.revision))
+    }
+}
 
 /// Replaces the key and the request with their hashes, so that both fit in one key.
 pub(crate) fn shorten(caller: &mut Caller) {

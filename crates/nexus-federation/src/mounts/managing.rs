@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::mounts::mapping::rebase;
 use crate::mounts::mounting::Place;
-use crate::records::{Address, Target};
+use crate::records::{Address, SplitKind, Target};
 use crate::site::Site;
 use crate::transport::calls::{Call, Replying, decode, encode};
 use crate::transport::sent::{Proto, SentContext};
@@ -34,7 +34,10 @@ pub(crate) enum Action {
     Unshare(Proto<UnshareZone>),
     Split {
         name: Option<String>,
+        #[serde(default)]
+        kind: SplitKind,
     },
+    Adopt,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -172,7 +175,8 @@ impl Place {
                 expires,
             } => reply(self.share(request.0, address, Timestamp(expires))),
             Action::Unshare(request) => reply(self.unshare(request.0)),
-            Action::Split { name } => reply(self.split(name)),
+            Action::Split { name, kind } => reply(self.split(name, kind)),
+            Action::Adopt => reply(self.adopt()),
         }
     }
 }

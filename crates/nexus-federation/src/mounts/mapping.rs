@@ -3,6 +3,7 @@
 use std::any::Any;
 
 use nexus_api::UNREACHABLE;
+use nexus_api::crossing::Rewriter;
 use nexus_api::path::{below, shown};
 use nexus_fs::normalize;
 use nexus_kernel::{Error, Result};
@@ -10,7 +11,9 @@ use nexus_kernel::{Error, Result};
 use crate::mounts::names;
 
 /// The error facts that hold paths.
-const PATH_FACTS: [&str; 7] = [
+const PATH_FACTS: &[&str] = &[
+    "fork",
+    "into",
     "path",
     "from",
     "to",
@@ -53,18 +56,47 @@ impl Mapping {
         matches!(&self.side, Side::MountPoint { target: Some(label), .. } if names::is_peer(label))
     }
 
-    /// Returns whether the response goes to another cluster.
-    pub(crate) fn is_for_peer(&self) -> bool {
-        matches!(&self.side, Side::Entrance { home: Some(label) } if names::is_peer(label))
-    }
-
     /// Rewrites a request's path. Returns `false` if it is not in the directory.
     pub(crate) fn inward(&self, path: &mut String) -> bool {
         rebase(path, &self.outer, &self.inner)
     }
 
-    /// Rewrites a response's path. Returns `false`, and leaves it, if it is not in the directory.
-    pub(crate) fn try_path(&self, path: &mut String) -> Result<bool> {
+    /// Rewrites `kind:id` in a request.
+    pub(crate) fn inward_name(&self, name: &mut String) {
+        *name = match &self.side {
+            Side::MountPoint {
+                target: Some(target),
+                ..
+            } => names::of_actor(name, |id| names::towards(target, id)),
+            Side::Entrance { home: Some(home) } => {
+                names::of_actor(name, |id| names::arriving(home, id))
+            }
+            _ => return,
+        };
+    }
+}
+
+impl Rewriter for Mapping {
+    fn outer(&self) -> &str {
+        &self.outer
+    }
+
+    fn inner(&self) -> &str {
+        &self.inner
+    }
+
+    fn point(&self) -> Option<u64> {
+        match self.side {
+            Side::MountPoint { ino, .. } => ino,
+            Side::Entrance { .. } => None,
+        }
+    }
+
+    fn is_for_peer(&self) -> bool {
+        matches!(&self.side, Side::Entrance { home: Some(label) } if names::is_peer(label))
+    }
+
+    fn try_path(&self, path: &mut String) -> Result<bool> {
         if self.is_from_peer() && normalize(path).ok() != Some(path) {
             return Err(Error::corrupt(
                 "the peer answered with a malformed path, so its answer was discarded; tell its \
@@ -75,16 +107,7 @@ impl Mapping {
         Ok(rebase(path, &self.inner, &self.outer))
     }
 
-    /// Rewrites a response's path. A path above the directory becomes the directory itself.
-    pub(crate) fn path(&self, path: &mut String) -> Result<()> {
-        if !self.try_path(path)? {
-            path.clone_from(&self.outer);
-        }
-        Ok(())
-    }
-
-    /// Rewrites the paths in the header of a diff.
-    pub(crate) fn diff(&self, text: &mut String) {
+    fn diff(&self, text: &mut String) {
         let label = |label: &str| {
             let (quote, path) = label.split_at(usize::from(label.starts_with('"')));
             let mut path = path.to_owned();
@@ -112,30 +135,14 @@ impl Mapping {
         }
     }
 
-    /// Rewrites the nearest restricted directory. For guests, the mounted directory always is one.
-    pub(crate) fn restriction(&self, path: &mut Option<String>) -> Result<()> {
+    fn restriction(&self, path: &mut Option<String>) -> Result<()> {
         if let Side::Entrance { home: Some(_) } = self.side {
             path.get_or_insert_with(|| self.inner.clone());
         }
         path.iter_mut().try_for_each(|path| self.path(path))
     }
 
-    /// Rewrites `kind:id` in a request.
-    pub(crate) fn inward_name(&self, name: &mut String) {
-        *name = match &self.side {
-            Side::MountPoint {
-                target: Some(target),
-                ..
-            } => names::of_actor(name, |id| names::towards(target, id)),
-            Side::Entrance { home: Some(home) } => {
-                names::of_actor(name, |id| names::arriving(home, id))
-            }
-            _ => return,
-        };
-    }
-
-    /// Rewrites `kind:id` in a response.
-    pub(crate) fn name(&self, name: &mut String) {
+    fn name(&self, name: &mut String) {
         *name = match &self.side {
             Side::MountPoint {
                 target: Some(target),
@@ -148,15 +155,7 @@ impl Mapping {
         };
     }
 
-    /// Rewrites a lock's `ino:N` in a response to `ino:N@POINT`, so that it can be sent again.
-    pub(crate) fn resource(&self, resource: &mut String) {
-        if let Side::MountPoint { ino: Some(ino), .. } = self.side {
-            *resource = format!("{resource}@{ino}");
-        }
-    }
-
-    /// Rewrites the paths in an error.
-    pub(crate) fn error(&self, mut error: Error) -> Error {
+    fn error(&self, mut error: Error) -> Error {
         for (name, value) in error.context_mut() {
             if PATH_FACTS.contains(&name) && value.starts_with('/') {
                 if !rebase(value, &self.inner, &self.outer) {

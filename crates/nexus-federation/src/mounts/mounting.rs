@@ -71,6 +71,7 @@ impl Place {
             root,
             split: None,
             relaxed_writes: Arc::default(),
+            handed_down: Arc::default(),
         })
     }
 

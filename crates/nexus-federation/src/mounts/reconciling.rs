@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use nexus_api::{ROOT_ZONE, Reconciled};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::Context;
+use nexus_service_api::{Context, Expect};
 use nexus_services::vault::StoredSecret;
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +42,7 @@ impl Site {
             return;
         }
         self.release_removed_mounts().await;
+        self.sweep_inheritance().await;
         if !self.state.has_reconciled.swap(true, Ordering::AcqRel) {
             let mut report = Reconciled::default();
             self.reconcile_references(&mut report).await;
@@ -291,6 +292,48 @@ impl Site {
         Ok(Vec::new())
     }
 
+    /// Removes the roles that the users of a destroyed zone have in other zones, before its name is used
+    /// again. Until then the roles are kept for a restore of the zone. Call this on the root zone.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if a zone that may have such roles cannot be reached.
+    pub async fn prepare_zone_name(&self, name: &str) -> Result<()> {
+        let (settings, tombstone) = (self.state.zone.settings(), tombstone(name));
+        match settings.get(&tombstone).await {
+            Ok(Some(_)) => {}
+            Err(error) if error.kind() != Kind::InvalidArgument => return Err(error),
+            _ => return Ok(()),
+        }
+        let zones = self.all_zones().await?;
+        if zones.iter().any(|zone| zone == name) {
+            return Ok(());
+        }
+        for zone in zones {
+            let home = name.to_owned();
+            if let Err(error) = self
+                .try_call::<()>(&zone, Call::ForgetGuests { home })
+                .await
+                && !self.node.is_lost(&zone)
+            {
+                return Err(Error::unavailable(format!(
+                    "a destroyed zone had this name, and the roles of its users cannot be removed from \
+                     the zone {zone}; try again when that zone works, or choose another name"
+                ))
+                .with("cause", error.message()));
+            }
+        }
+        settings.put(&tombstone, None, Expect::Any).await.map(drop)
+    }
+
+    pub(crate) async fn forget_guests(&self, home: String) -> Result<()> {
+        let system = Context::system();
+        self.state.shares.forget_guests(&system, &home).await?;
+        self.state.inheritance.note_change();
+        self.hand_down_to_all().await;
+        Ok(())
+    }
+
     /// Releases the references that a destroyed zone held. A local reference that remains is removed
     /// by its zone's reconciler, and a peer's operator can end a remote one.
     async fn release_all(&self, zone: &str, held: Vec<Held>) {
@@ -325,6 +368,10 @@ impl Site {
         let topology = self.state.topology.lock().await;
         self.roster(name).check_unshared()?;
         let held = self.check_unreferenced(name).await?;
+        if self.node.zone_names().iter().any(|zone| zone == name) {
+            let (settings, empty) = (self.state.zone.settings(), Some(bytes::Bytes::new()));
+            settings.put(&tombstone(name), empty, Expect::Any).await?;
+        }
         let destroyed = destroy.await?;
         // An open invitation must not lead to a later zone with the same name.
         self.roster(name).forget().await?;
@@ -332,6 +379,11 @@ impl Site {
         self.release_all(name, held).await;
         Ok(destroyed)
     }
+}
+
+/// Returns the setting by which the root zone remembers that a zone with this name was destroyed.
+fn tombstone(zone: &str) -> String {
+    format!("destroyed-zones/{zone}")
 }
 
 fn warn_unreleased(zone: &str, error: &Error) {

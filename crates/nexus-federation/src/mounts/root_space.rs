@@ -52,6 +52,10 @@ impl Space for RootSpace {
         &self.site
     }
 
+    fn is_composed(&self) -> bool {
+        true
+    }
+
     async fn locate(
         &self,
         _: &Context,

@@ -1,40 +1,45 @@
 //! Sends each request to the zone that its paths lead to. The submodules serve the operations that
 //! need more than that.
 
-use std::any::TypeId;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
-use futures::{FutureExt, StreamExt, stream};
-use nexus_api::{
-    At, Batch, Copy, ErasePath, FindByMetadata, FindByTag, GetSearchStatus, Glob, Grep,
-    ListDirectory, ListLocks, ListMounts, MakeSymlink, MeasureUsage, Rename, Right, SearchPassages,
-    Undo, Whoami, ZONE_MOUNT,
-};
-use nexus_dispatch::requests::{
-    BeginUpload, Body, ContinueUpload, Feed, FindMissingGlobBase, InBucket, Watch, WriteFile,
-};
-use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Items, Request};
+use futures::{StreamExt, stream};
+use nexus_api::{At, Batch, Rename, ReplicationLevel, Right, Whoami, ZONE_MOUNT};
+use nexus_dispatch::requests::{Body, Feed, WriteFile};
+use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, LeftOut, Request};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
-use nexus_types::objects::{DeleteObjects, ListMultiparts, ListObjects};
 
 use crate::mounts::feeds;
 use crate::mounts::mapping::split_resource;
-use crate::mounts::rules::{Rule, rule_of};
 use crate::mounts::space::{Point, Space};
-use crate::transactions::{BatchPart, LocateZones};
 use crate::transport::claim;
 
 mod buckets;
 mod copying;
 mod erasing;
+mod forking;
+mod handlers;
+mod homes;
+mod hooks;
 mod in_turn;
+mod left_out;
+mod limits;
+mod links;
 mod listing;
+mod memories;
 mod merging;
 mod recalling;
+mod removing;
+mod restoring;
+mod reviewing;
+mod roles;
 mod searching;
+mod skills;
+mod snapshots;
+mod sql;
 mod undoing;
 mod uploading;
 mod watching;
@@ -63,19 +68,30 @@ pub(crate) fn several_zones(point: &Point) -> Error {
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Router {
     pub space: Arc<dyn Space>,
+    /// The mount points that the response to the caller's request will name as left out.
+    pub left_out: LeftOut,
+    /// The replication level of a part of that response, if its type has no field for it.
+    replication: Arc<OnceLock<ReplicationLevel>>,
 }
 
 #[compile_once]
 impl Router {
     pub(crate) fn new(space: Arc<dyn Space>) -> Self {
-        Self { space }
+        Self {
+            space,
+            left_out: LeftOut::default(),
+            replication: Arc::default(),
+        }
     }
 
-    pub(crate) async fn route(
-        &self,
-        caller: &Caller,
-        mut request: AnyRequest,
-    ) -> Result<AnyAnswer> {
+    pub(crate) async fn route(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
+        let mut answer = self.deliver(caller, request).await?;
+        answer.left_out.extend(self.left_out.take());
+        answer.replication = answer.replication.or(self.replication.get().copied());
+        Ok(answer)
+    }
+
+    async fn deliver(&self, caller: &Caller, mut request: AnyRequest) -> Result<AnyAnswer> {
         if let Some(first) = caller
             .via
             .first()
@@ -85,12 +101,12 @@ impl Router {
             let answer = point.dispatch_via(caller, request).await?;
             return self.guarded(&caller.context, point, answer);
         }
-        let Some(rule) = rule_of(&request).filter(|_| self.space.is_splitting()) else {
+        if !(request.policy.at_mount.crosses() && self.space.is_splitting()) {
             return self.serve(caller, request).await;
-        };
+        }
         // The directory may become a mount point after the request's paths were located.
         keep_small_body(&mut request).await?;
-        let again = (rule.duplicate)(&request);
+        let again = request.duplicate();
         match (self.serve(caller, request).await, again) {
             (Err(error), Some(again)) if error.fact(ZONE_MOUNT).is_some() => {
                 self.serve(caller, again).await
@@ -99,56 +115,16 @@ impl Router {
         }
     }
 
-    fn serve<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
-        macro_rules! special {
-            ($($type:ty => $method:ident,)*) => {$(
-                if request.operation() == TypeId::of::<$type>() {
-                    let answer = self.$method(caller, request.into_inner::<$type>());
-                    return Box::pin(answer.map(|answer| answer.map(AnyAnswer::new)));
-                }
-            )*};
-        }
-        special! {
-            ListDirectory => list,
-            MeasureUsage => usage,
-            ListMounts => list_mounts,
-            ListLocks => in_turn,
-            FindByTag => in_turn,
-            FindByMetadata => in_turn,
-            Items<Glob> => glob,
-            Items<Grep> => grep,
-            FindMissingGlobBase => missing_glob_base,
-            SearchPassages => search,
-            GetSearchStatus => search_status,
-            nexus_api::Recall => recall,
-            nexus_api::Remember => remember,
-            Copy => copy,
-            LocateZones => locate_zones,
-            BatchPart => batch_part,
-            MakeSymlink => symlink,
-            Undo => undo,
-            ErasePath => erase,
-            nexus_api::Sync => sync,
-            Watch => watch,
-            BeginUpload => begin_upload,
-            ContinueUpload => continue_upload,
-            InBucket<ListObjects> => list_objects,
-            InBucket<DeleteObjects> => delete_objects,
-            InBucket<ListMultiparts> => list_multiparts,
-        }
-        Box::pin(self.forward(caller, request))
-    }
-
     /// Sends a request to the one zone that all its paths lead to.
     async fn forward(&self, caller: &Caller, mut request: AnyRequest) -> Result<AnyAnswer> {
-        let Some(rule) = rule_of(&request) else {
+        if !request.policy.at_mount.crosses() {
             self.check_stays(&caller.context, &mut request).await?;
-            return self.space.own().dispatch(caller, request).await;
-        };
+            return self.here(caller, request).await;
+        }
         self.descend_keys(&caller.context, &mut request).await?;
-        match self.locate(&caller.context, rule, &mut request).await? {
+        match self.locate(&caller.context, &mut request).await? {
             Route::Through(point) => point.dispatch(caller, request).await,
-            Route::Here => self.space.own().dispatch(caller, request).await,
+            Route::Here => self.here(caller, request).await,
             Route::Apart(_)
                 if request.get::<Batch>().is_some() || request.get::<Rename>().is_some() =>
             {
@@ -159,14 +135,9 @@ impl Router {
     }
 
     /// Finds the route of a request. If that is one mount point, the paths become relative to it.
-    pub(crate) async fn locate(
-        &self,
-        who: &Context,
-        rule: &Rule,
-        request: &mut AnyRequest,
-    ) -> Result<Route> {
+    pub(crate) async fn locate(&self, who: &Context, request: &mut AnyRequest) -> Result<Route> {
         let is_change = request.row.right != Right::Read;
-        let parts = (rule.parts)(request);
+        let parts = request.parts();
         if let Some(resource) = parts.resource {
             let Some((inner, ino)) = split_resource(resource) else {
                 return Ok(Route::Here);
@@ -193,19 +164,6 @@ impl Router {
                 Ok(found.map_or(Route::Here, Route::Through))
             }
         }
-    }
-
-    /// Refuses an operation that does not cross mounts if it names a mounted path. It would
-    /// otherwise apply to the empty mount point, and a hook or webhook would never be called.
-    async fn check_stays(&self, who: &Context, request: &mut AnyRequest) -> Result<()> {
-        let mut paths = watching::patterns_of(request);
-        paths.extend(request.path_within("/").map(str::to_owned));
-        for path in paths {
-            if let Some((point, _)) = self.mount_on(who, &path, true).await? {
-                return Err(point.not_reached(request));
-            }
-        }
-        Ok(())
     }
 
     /// If the response is a change feed, makes it end when the caller may no longer pass the mount
@@ -248,7 +206,11 @@ impl Router {
             Err(error) if !matches!(error.kind(), Unavailable | Corrupt) => {
                 Ok((path.to_owned(), Vec::new()))
             }
-            found => found,
+            found => {
+                let (top, mut points) = found?;
+                self.keep_included(who, &top, at, &mut points).await?;
+                Ok((top, points))
+            }
         }
     }
 }
@@ -256,19 +218,26 @@ impl Router {
 impl Router {
     /// Sends a request to the zone that its paths lead to, without descending into mounts below them.
     async fn in_one_zone<R: Request>(&self, caller: &Caller, request: R) -> Result<R::Answer> {
-        Ok(self
-            .forward(caller, AnyRequest::new(request))
-            .await?
-            .into_inner())
+        Ok(self.body_of(self.forward(caller, AnyRequest::new(request)).await?))
+    }
+
+    /// Unwraps a part of the response, and keeps its list of the mounts that were left out.
+    fn part<A: 'static>(&self, mut answer: AnyAnswer) -> A {
+        self.left_out.extend(std::mem::take(&mut answer.left_out));
+        self.body_of(answer)
+    }
+
+    fn body_of<A: 'static>(&self, answer: AnyAnswer) -> A {
+        if let Some(level) = answer.replication {
+            self.replication.get_or_init(|| level);
+        }
+        answer.into_inner()
     }
 
     /// Serves a request that is one of several that serve the caller's.
     pub(crate) async fn call<R: Request>(&self, who: &Context, request: R) -> Result<R::Answer> {
         let caller = Caller::new(who.clone());
-        Ok(self
-            .serve(&caller, AnyRequest::new(request))
-            .await?
-            .into_inner())
+        Ok(self.body_of(self.serve(&caller, AnyRequest::new(request)).await?))
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
+use nexus_api::crossing::Rewriter;
 use nexus_api::{At, ExplainAccess, Right, StatPath, ZONE_MOUNT, ask};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
 use nexus_kernel::{Error, Outcome, Result};
@@ -11,7 +12,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, Fence};
 
 use crate::mounts::mapping::{Mapping, Side, split_resource};
-use crate::mounts::rules::rule_of;
+use crate::mounts::rules::OUTDATED_RULES;
 use crate::records::{MountRecord, Target};
 use crate::site::Site;
 
@@ -24,6 +25,11 @@ pub(crate) trait Space: Send + Sync + 'static {
 
     /// Returns the zone that stores the tree's mounts.
     fn site(&self) -> &Site;
+
+    /// Returns whether the tree is a composed root, whose paths are not those of its site.
+    fn is_composed(&self) -> bool {
+        false
+    }
 
     /// Returns whether a directory is about to be replaced by a mount point.
     fn is_splitting(&self) -> bool {
@@ -101,7 +107,9 @@ impl Point {
         caller: Caller,
         mut request: AnyRequest,
     ) -> Result<AnyAnswer> {
-        let rule = rule_of(&request).ok_or_else(|| self.not_reached(&request))?;
+        if !request.policy.at_mount.crosses() {
+            return Err(self.not_reached(&request));
+        }
         if let (Some(why), Target::Zone(_)) =
             (request.get_mut::<ExplainAccess>(), &self.mount.target)
         {
@@ -109,7 +117,13 @@ impl Point {
             let groups = self.site.state.shares.groups_abroad(&why.subject).await;
             why.groups.extend(groups.unwrap_or_default());
         }
-        let mut parts = (rule.parts)(&mut request);
+        if super::links::is_for_link(&caller.context) {
+            let finds_target = request
+                .get::<nexus_dispatch::requests::FindLinkTarget>()
+                .is_some();
+            super::links::check_passage(&caller.context, self, finds_target).await?;
+        }
+        let (rewrite, mut parts) = (request.rewrite, request.parts());
         if let Some(subject) = parts
             .subject
             .take()
@@ -125,6 +139,12 @@ impl Point {
         let is_relaxed = parts.is_relaxed;
         let sending: Answering<'_> = Box::pin(self.site.send_through(self, caller, request));
         let answer = sending.await;
+        if answer
+            .as_ref()
+            .is_err_and(|error| error.fact(OUTDATED_RULES).is_some())
+        {
+            self.mount.handed_down.forget().await;
+        }
         let is_refused = |error: &Error| error.outcome() == Outcome::NotApplied;
         if is_relaxed && !answer.as_ref().is_err_and(is_refused) {
             self.mount
@@ -133,7 +153,7 @@ impl Point {
                 .fetch_add(1, Ordering::AcqRel);
         }
         let mut answer = answer.map_err(|error| mapping.error(error))?;
-        (rule.answer)(&mut answer, &mapping)?;
+        rewrite(&mut answer, &(mapping as Arc<dyn Rewriter>))?;
         Ok(answer)
     }
 
@@ -190,7 +210,17 @@ impl Point {
     }
 }
 
-/// Returns the point in history at which a walk continues in a mounted zone. A time crosses a
+pub(crate) fn snapshot_name(at: &At) -> Option<&str> {
+    matches!(nexus_fs::At::try_from(at), Ok(nexus_fs::At::Snapshot(_))).then(|| at.as_str())
+}
+
+/// Returns the point in history at which a walk continues in the mounts that `Router::below` found at
+/// `at`. A snapshot has the same name in each zone that it includes.
+pub(crate) fn at_below(at: &At) -> At {
+    snapshot_name(at).map_or_else(|| at_beyond(at).unwrap_or_default(), At::from)
+}
+
+/// Returns a point in history as any other zone understands it. A time crosses every
 /// mount, but a revision or a snapshot belongs to one zone.
 pub(crate) fn at_beyond(at: &At) -> Option<At> {
     match nexus_fs::At::try_from(at).ok()? {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use nexus_api::{Restrict, Role, Share, SplitZone, Unshare, ZoneSplit};
 use nexus_dispatch::AnyRequest;
-use nexus_fs::{Ino, PausedSplit, Split};
-use nexus_kernel::{Error, Kind, Outcome, Result};
+use nexus_fs::{Ino, PausedSplit, ProgressEdits, Split};
+use nexus_kernel::{Durability, Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use nexus_service_api::guest::{self, EVERYONE};
@@ -15,18 +15,21 @@ use nexus_services::task::run_to_completion;
 use crate::mounts::managing::Action;
 use crate::mounts::mounting::Place;
 use crate::mounts::names;
-use crate::records::{MountRecord, ReferenceKind, SplitRecord, Target};
+use crate::records::{MountRecord, ReferenceKind, SplitKind, SplitRecord, Target};
 use crate::site::{Site, no_such_zone};
 use crate::transport::calls::{Call, RootCall, not_applied};
 use crate::transport::sent::{Proto, SentContext};
 
+mod unfinished;
+mod workspaces;
+
 /// The new zone reaches the revision of the old one by empty commits, unless it is further behind
 /// than this.
 const EMPTY_COMMITS_MAX: u64 = 50_000;
-/// How often, and at what interval, a split waits for files that are open for writing.
+/// How often, and at what interval, a split waits for locks to be released.
 const PAUSES_MAX: usize = 10;
 const PAUSE_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// The maximum number of symbolic links that a warning names.
+/// The maximum number of paths that a warning names.
 const NAMED_MAX: usize = 10;
 
 /// A request that may take access away.
@@ -67,8 +70,22 @@ impl Site {
                 fences: Vec::new(),
                 ..who
             };
-            self.manage(&who, &request.path, Action::Split { name: request.name })
-                .await
+            let kind = match request.independent {
+                true => SplitKind::Independent,
+                false => self
+                    .check_has_subzones()
+                    .await
+                    .map(|()| SplitKind::Subzone)?,
+            };
+            self.manage(
+                &who,
+                &request.path,
+                Action::Split {
+                    name: request.name,
+                    kind,
+                },
+            )
+            .await
         })
         .await
     }
@@ -178,7 +195,7 @@ impl Site {
 
 #[compile_once]
 impl Place {
-    pub(crate) async fn split(&self, name: Option<String>) -> Result<ZoneSplit> {
+    pub(crate) async fn split(&self, name: Option<String>, kind: SplitKind) -> Result<ZoneSplit> {
         let _busy = self.site.state.mark_busy();
         let top = self
             .site
@@ -196,18 +213,30 @@ impl Place {
         let mount = self
             .new_mount(Target::Zone(name.clone()), "/".to_owned(), false)
             .await?;
-        let create = RootCall::CreateZone { name: name.clone() };
+        let state = &self.site.state;
+        let _in_progress = state.begin(mount.ino);
+        let description = self.site.begin_split(&name, mount.ino).await?;
+        let create = RootCall::CreateZone {
+            description: Some(description.clone()),
+            name: name.clone(),
+        };
         let key = match self.site.call_root(create).await {
             Ok(Proto(key)) => key,
             Err(error) if error.outcome() == Outcome::Unknown => {
                 return Err(error.with("unfinished_zone", name));
             }
-            Err(error) => return Err(error),
+            Err(error) => {
+                if error.fact("listed").is_none() {
+                    self.site.forget_split(&name).await;
+                }
+                return Err(error);
+            }
         };
-        let state = &self.site.state;
-        let _in_progress = state.begin(mount.ino);
         state.splits.fetch_add(1, Ordering::AcqRel);
-        let moved = self.move_into(&name, top, &mount).await;
+        let moved = match self.site.note_created(&name, mount.ino, description).await {
+            Ok(()) => self.move_into(&name, top, &mount, kind).await,
+            Err(error) => Err(error),
+        };
         state.splits.fetch_sub(1, Ordering::AcqRel);
         let (entries, warnings) = match moved {
             Ok(moved) => moved,
@@ -216,7 +245,10 @@ impl Place {
                 let error = self.site.abandon(&self.who, &mount, error).await;
                 let destroy = RootCall::DestroyZone { name: name.clone() };
                 return Err(match self.site.call_root(destroy).await {
-                    Ok(()) => error,
+                    Ok(()) => {
+                        self.site.forget_split(&name).await;
+                        error
+                    }
                     Err(_) => error.with("unfinished_zone", name),
                 });
             }
@@ -256,6 +288,7 @@ impl Place {
         name: &str,
         top: Ino,
         mount: &MountRecord,
+        kind: SplitKind,
     ) -> Result<(u64, Vec<String>)> {
         let (site, state) = (&self.site, &self.site.state);
         let (files, system) = (state.files(&self.who), Context::system());
@@ -276,6 +309,9 @@ impl Place {
                 "the new zone was moved or replaced during the split; try again",
             ));
         }
+        if kind == SplitKind::Subzone {
+            state.zone.raise_format_for_subzones().await?;
+        }
         let home = state.name.clone();
         let rename = move |actor: &str| names::of_actor(actor, |id| names::abroad(&home, id));
         let mut split = Split::new(files, top, target.state.files(&system), rename);
@@ -286,11 +322,20 @@ impl Place {
             split.copy().await?;
             match split.pause().await {
                 Err(error) if error.kind() == Kind::Conflict && attempt < PAUSES_MAX => {}
-                paused => break self.complete(paused?, &target, top, mount).await?,
+                paused => break self.complete(paused?, &target, top, mount, kind).await?,
             }
             tokio::time::sleep(PAUSE_AGAIN_AFTER).await;
         }
-        Ok((split.entries() as u64, warnings(&split, &self.written)))
+        state.inheritance.note_change();
+        site.hand_down_to_all().await;
+        let mut warnings = warnings(&split, &self.written, kind);
+        if state.zone.byte_limits().1.is_some() {
+            warnings.push(format!(
+                "the storage quota of the old zone does not count the new one; set one with `nexus \
+                 --zone {name} quotas set / --storage SIZE`"
+            ));
+        }
+        Ok((split.entries() as u64, warnings))
     }
 
     /// Copies the roles, and replaces the directory with the mount point.
@@ -300,11 +345,12 @@ impl Place {
         target: &Site,
         top: Ino,
         mount: &MountRecord,
+        kind: SplitKind,
     ) -> Result<()> {
         let state = &self.site.state;
         self.site.check_not_mounted_elsewhere(top).await?;
         let way = state.zone.places().way_to(top.0).await?;
-        let (_, chain) =
+        let (path, chain) =
             way.ok_or_else(|| Error::conflict("the directory was removed during the split"))?;
         let roles = state.shares.roles_for_split(&chain)?;
         let with_roles = roles.inodes();
@@ -317,16 +363,36 @@ impl Place {
             .await?;
         state
             .shares
-            .keep_mount_point_visible(mount.ino, &roles, &copies)
+            .keep_mount_point_visible(mount.ino, &roles, &copies, kind == SplitKind::Subzone)
+            .await?;
+        let system = Context::system();
+        let copy = target.state.files(&system);
+        state.files(&system).copy_quotas(&paused, &copy).await?;
+        workspaces::copy(state, &path, &target.state).await?;
+        let copied_until = copy.revision().await?.0;
+        // Automation begins to follow the new zone after this revision.
+        let mut edits = ProgressEdits::default();
+        edits.put("split/copied", copied_until.to_string().into());
+        target
+            .state
+            .zone
+            .journal()
+            .commit(edits, Durability::Sync)
             .await?;
         let split = Some(SplitRecord {
             former: top.0,
             revision: paused.revision.0,
+            copied_until,
+            kind,
         });
         state
             .change_mount(&self.who, mount.ino, |mount| mount.split = split)
             .await?;
-        paused.replace(Ino(mount.ino)).await
+        let setting = Some(unfinished::setting(&target.state.name));
+        let operation = (kind == SplitKind::Subzone).then_some(nexus_types::Record::SPLIT);
+        paused
+            .replace_with(Ino(mount.ino), setting, operation)
+            .await
     }
 }
 
@@ -340,23 +406,39 @@ fn name_after(path: &str) -> String {
         .join("-")
 }
 
-fn warnings(split: &Split, path: &str) -> Vec<String> {
+fn warnings(split: &Split, path: &str, kind: SplitKind) -> Vec<String> {
     let mut warnings = vec![format!(
-        "the hooks, workflows, webhooks, retention policies, locks, public links and memories of the \
-         old zone no longer apply below {path}, and its earlier snapshots, forks and operations \
-         cannot be restored, merged or undone there"
+        "snapshots, forks and operations from before the split cannot be restored, merged or undone \
+         below {path}"
     )];
-    let links = split.outward_links();
+    warnings.push(format!(
+        "in a FUSE mount, a rename into or out of {path} fails as between disks: `mv` copies, and `git mv` stops"
+    ));
+    if kind != SplitKind::Subzone {
+        warnings.push(format!(
+            "the hooks, quotas, retention policies, workflows, webhooks, public links and memories of \
+             the old zone no longer apply below {path}, and nor do later changes of its roles"
+        ));
+    }
+    let named = |paths: &[String]| {
+        let first = paths.iter().take(NAMED_MAX);
+        let first: Vec<_> = first.map(|inner| [path, inner].concat()).collect();
+        first.join(", ")
+    };
+    let (open, links) = (split.open_files(), split.outward_links());
+    if !open.is_empty() {
+        warnings.push(format!(
+            "files were open for writing ({} in all): {}; a FUSE mount of an earlier release loses \
+             the writes that it has not sent yet, so restart the programs that use such a mount",
+            open.len(),
+            named(open)
+        ));
+    }
     if !links.is_empty() {
-        let named: Vec<_> = links
-            .iter()
-            .take(NAMED_MAX)
-            .map(|link| [path, link].concat())
-            .collect();
         warnings.push(format!(
             "{} symbolic links lead out of the new zone, and only a FUSE mount follows them: {}",
             links.len(),
-            named.join(", ")
+            named(links)
         ));
     }
     warnings

@@ -1,21 +1,28 @@
 //! Follows the change feeds of all zones below a directory, and merges them into one stream.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use async_stream::{stream, try_stream};
-use futures::StreamExt;
-use futures::future::join_all;
-use futures::stream::{BoxStream, SelectAll, select_all};
-use nexus_api::quoting::literal_glob;
-use nexus_api::{ChangeKind, ListMounts, Record, TreeEvent, WatchTree, ask};
+use futures::future::{BoxFuture, join_all};
+use futures::stream::{self, BoxStream, SelectAll};
+use futures::{FutureExt, StreamExt};
+use nexus_api::{ListMounts, MountFilter, TreeEvent, WatchTree, ZoneMount, ask};
 use nexus_dispatch::ZoneClient;
-use nexus_dispatch::requests::{Feed, Watch, WatchStart};
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use nexus_types::{ChangeKind, Record};
+use tokio::time::{Instant, sleep_until};
 
-use crate::mounts::mapping::rebase;
+use crate::mounts::globs;
+use crate::records::{SplitRecord, Target};
+use crate::site::Site;
+use crate::transport::calls::Call;
+
+mod filter;
+mod source;
+
+use filter::Filter;
+use source::{Source, Step};
 
 /// The maximum number of mounts in one watch. Every event has a position for each.
 const MOUNTS_MAX: usize = 256;
@@ -25,18 +32,30 @@ const RETRY_EVERY: Duration = Duration::from_secs(1);
 /// The revision that has been reached in each zone, by the mount points that lead to it.
 type Positions = BTreeMap<Vec<u64>, Revision>;
 
-/// One zone of the watch.
-#[derive(Clone, PartialEq)]
-struct Source {
-    via: Vec<u64>,
-    /// The mount point, or for the first zone the watched directory.
-    path: String,
+/// The steps of one source, each with the source's index.
+type Steps = BoxStream<'static, (usize, Step)>;
+
+struct TreeWatch {
+    scope: Scope,
+    positions: Positions,
+    sources: Vec<Source>,
+    steps: SelectAll<Steps>,
+    /// For each new subzone, its parent and the revision of its split. The subzone is not read before
+    /// the parent is there, so that the changes of one file stay in order.
+    awaited: BTreeMap<Vec<u64>, (Vec<u64>, Revision)>,
+    held: BTreeMap<Vec<u64>, Steps>,
+    named_borders: BTreeSet<String>,
+    /// Mount points, each with a problem that is yet to be reported.
+    problems: VecDeque<(String, &'static str)>,
+    may_have_new_mounts: bool,
+    listed: Instant,
 }
 
-enum Step {
-    Reached(Revision),
-    Commit(Box<Record>),
-    Failed(Error),
+struct Scope {
+    site: Site,
+    tree: ZoneClient,
+    request: WatchTree,
+    filter: Filter,
 }
 
 /// Watches the changes below a directory, including those in mounted zones.
@@ -47,50 +66,189 @@ enum Step {
 /// a watch in the directory's own zone.
 #[compile_once]
 pub async fn watch_tree(
+    site: Site,
     tree: ZoneClient,
     request: WatchTree,
 ) -> Result<BoxStream<'static, Result<TreeEvent>>> {
-    let top = nexus_fs::normalize(request.path.as_deref().unwrap_or("/"))?.to_owned();
-    let mut positions = request
-        .cursor
-        .as_deref()
-        .map_or_else(|| Ok(Positions::new()), parse)?;
-    let mut sources = sources(&tree, &top).await?;
-    let mut steps = follow(&tree, &sources, &mut positions).await?;
-    Ok(Box::pin(try_stream! {
-        yield event(&sources[0], &positions);
-        let (mut ticks, mut may_have_new_mounts) = (interval(RETRY_EVERY), false);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let after = request.after.filter(|_| request.cursor.is_none());
+    let positions = match &request.cursor {
+        Some(cursor) => parse(cursor)?,
+        None => Positions::from_iter(after.map(|it| (Vec::new(), Revision(it)))),
+    };
+    let filter = Filter::new(&request)?;
+    let mut watch = TreeWatch {
+        scope: Scope {
+            site,
+            tree,
+            request,
+            filter,
+        },
+        positions,
+        sources: Vec::new(),
+        steps: SelectAll::new(),
+        awaited: BTreeMap::new(),
+        held: BTreeMap::new(),
+        named_borders: BTreeSet::new(),
+        problems: VecDeque::new(),
+        may_have_new_mounts: false,
+        listed: Instant::now(),
+    };
+    watch.refresh().await?;
+    for source in &watch.sources[1..] {
+        if after.is_some() && !watch.awaited.contains_key(&source.via) {
+            let problem = "its earlier changes are not included, because a revision belongs to one \
+                           zone; resume by a cursor, as `nexus watch --mounts --resume` does";
+            watch.problems.push_back((source.path.clone(), problem));
+        }
+    }
+    let first = event(&watch.sources[0], &watch.positions);
+    let rest = stream::try_unfold(watch, |mut watch| async move {
+        let event = watch.next_event().await?;
+        Ok::<_, Error>(Some((event, watch)))
+    });
+    Ok(stream::iter([Ok(first)]).chain(rest).boxed())
+}
+
+#[compile_once]
+impl TreeWatch {
+    async fn next_event(&mut self) -> Result<TreeEvent> {
         loop {
+            if let Some((mount, problem)) = self.problems.pop_front() {
+                let problem = Some(problem.to_owned());
+                return Ok(TreeEvent {
+                    mount,
+                    problem,
+                    ..event(&self.sources[0], &self.positions)
+                });
+            }
             let step = tokio::select! {
-                step = steps.next() => step,
-                _ = ticks.tick(), if may_have_new_mounts => None,
+                step = self.steps.next() => step,
+                () = sleep_until(self.listed + RETRY_EVERY), if self.may_have_new_mounts => None,
             };
-            let Some((index, step)) = step else {
-                may_have_new_mounts = false;
-                let now = self::sources(&tree, &top).await?;
-                if now != sources {
-                    steps = follow(&tree, &now, &mut positions).await?;
-                    sources = now;
-                }
-                continue;
-            };
-            let source = &sources[index];
+            let (index, step) = step.unwrap_or((0, Step::Reopened));
+            let source = &self.sources[index];
             match step {
-                Step::Reached(revision) => _ = positions.insert(source.via.clone(), revision),
-                Step::Commit(record) => {
-                    may_have_new_mounts |= changes_directories(&record);
-                    positions.insert(source.via.clone(), record.revision);
-                    yield TreeEvent { record: Some(*record), ..event(source, &positions) };
+                Step::Reopened => self.refresh().await?,
+                Step::Idle => self.release(index, Revision(u64::MAX)),
+                Step::Reached(revision) => {
+                    self.positions.insert(source.via.clone(), revision);
+                    self.release(index, revision);
                 }
-                Step::Failed(error) if index == 0 && error.kind() != Kind::Unavailable => Err(error)?,
+                Step::Commit(record) => {
+                    self.may_have_new_mounts |= changes_directories(&record);
+                    self.positions.insert(source.via.clone(), record.revision);
+                    let record = self.scope.filter.select(*record);
+                    if record.is_some() {
+                        return Ok(TreeEvent {
+                            record,
+                            ..event(source, &self.positions)
+                        });
+                    }
+                }
+                Step::Failed(error) if index == 0 && error.kind() != Kind::Unavailable => {
+                    return Err(error);
+                }
                 Step::Failed(error) => {
                     let problem = Some(error.message().to_owned());
-                    yield TreeEvent { problem, ..event(source, &positions) };
+                    return Ok(TreeEvent {
+                        problem,
+                        ..event(source, &self.positions)
+                    });
                 }
             }
         }
-    }))
+    }
+
+    /// Begins to read the subzones that were split off a source up to a revision.
+    fn release(&mut self, index: usize, reached: Revision) {
+        self.awaited.retain(|via, (parent, split)| {
+            let is_due = *parent == self.sources[index].via && *split <= reached;
+            if is_due {
+                self.steps.extend(self.held.remove(via));
+            }
+            !is_due
+        });
+    }
+
+    /// Follows the present mounts. They are listed again after the feeds were opened, because a feed
+    /// reports only the splits after that.
+    async fn refresh(&mut self) -> Result<()> {
+        loop {
+            let now = self.scope.sources().await?;
+            let mut pairs = now.iter().zip(&self.sources);
+            if now.len() == self.sources.len()
+                && pairs.all(|(a, b)| a.via == b.via && a.path == b.path)
+            {
+                break;
+            }
+            self.sources = now;
+            self.place_new_subzones().await?;
+            self.follow().await?;
+        }
+        (self.may_have_new_mounts, self.listed) = (false, Instant::now());
+        if self.scope.request.subzones_only {
+            for border in self.scope.mounts(MountFilter::Borders).await? {
+                if border.problem.is_none() && self.named_borders.insert(border.path.clone()) {
+                    let problem = "this mounted zone is not included; watch it by its own path, or \
+                                   use `nexus watch --mounts`";
+                    self.problems.push_back((border.path, problem));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes each subzone that was split off after its parent's position start at the end of its copy.
+    async fn place_new_subzones(&mut self) -> Result<()> {
+        for Source { via, .. } in &self.sources[1..] {
+            let mut parent = via[..via.len().saturating_sub(1)].to_vec();
+            if !self.sources.iter().any(|it| it.via == parent) {
+                parent.clear();
+            }
+            if !self.positions.contains_key(via)
+                && let Some(reached) = self.positions.get(&parent).copied()
+                && let Some(split) = self.scope.site.subzone_split(via.clone()).await?
+                && reached.0 <= split.revision
+            {
+                self.positions
+                    .insert(via.clone(), Revision(split.copied_until));
+                self.awaited
+                    .insert(via.clone(), (parent, Revision(split.revision)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens the feeds of all zones, and records where each starts.
+    async fn follow(&mut self) -> Result<()> {
+        (self.steps, self.held) = (SelectAll::new(), BTreeMap::new());
+        let (tree, positions, mut opening) = (&self.scope.tree, &mut self.positions, Vec::new());
+        for source in &self.sources {
+            opening.push(
+                source
+                    .open(tree, positions.get(&source.via).copied())
+                    .boxed(),
+            );
+        }
+        for (index, feed) in join_all(opening).await.into_iter().enumerate() {
+            let feed = match feed {
+                Err(error) if index == 0 => return Err(error),
+                feed => feed,
+            };
+            let source = &self.sources[index];
+            if let Ok(feed) = &feed {
+                positions.insert(source.via.clone(), feed.position().whole_until());
+            }
+            let after = positions.get(&source.via).copied();
+            let steps = source.clone().steps(tree.clone(), feed, after);
+            let steps = steps.map(move |step| (index, step)).boxed();
+            match self.awaited.contains_key(&source.via) {
+                true => drop(self.held.insert(source.via.clone(), steps)),
+                false => self.steps.push(steps),
+            }
+        }
+        Ok(())
+    }
 }
 
 fn changes_directories(record: &Record) -> bool {
@@ -139,106 +297,69 @@ fn parse(cursor: &str) -> Result<Positions> {
     })
 }
 
-async fn sources(tree: &ZoneClient, top: &str) -> Result<Vec<Source>> {
-    let mounts = tree
-        .call(ask!(ListMounts {
-            path: Some(top.to_owned())
-        }))
-        .await?;
-    if mounts.len() > MOUNTS_MAX {
-        return Err(Error::limit(
-            "the directory has too many mounts for one watch; watch its subdirectories",
-        )
-        .with("mounts_max", MOUNTS_MAX));
-    }
-    let own = Source {
-        via: Vec::new(),
-        path: top.to_owned(),
-    };
-    let mounted = mounts.into_iter().map(|mount| Source {
-        via: mount.via,
-        path: mount.path,
-    });
-    Ok([own].into_iter().chain(mounted).collect())
-}
-
-/// Opens the feeds of all zones, and records where each starts.
-async fn follow(
-    tree: &ZoneClient,
-    sources: &[Source],
-    positions: &mut Positions,
-) -> Result<SelectAll<BoxStream<'static, (usize, Step)>>> {
-    let opening = sources
-        .iter()
-        .map(|source| Box::pin(source.open(tree, positions.get(&source.via).copied())));
-    let feeds = join_all(opening.collect::<Vec<_>>()).await;
-    let mut all = Vec::new();
-    for ((index, source), feed) in sources.iter().enumerate().zip(feeds) {
-        let feed = match feed {
-            Err(error) if index == 0 => return Err(error),
-            feed => feed,
+#[compile_once]
+impl Scope {
+    async fn mounts(&self, only: MountFilter) -> Result<Vec<ZoneMount>> {
+        use Kind::{NotFound, WrongType};
+        let (path, patterns) = (Some(self.filter.top.clone()), &self.request.patterns);
+        let mut mounts = match self.tree.call(ask!(ListMounts { path, only })).await {
+            // A pattern may name what does not exist yet.
+            Err(error) if !patterns.is_empty() && matches!(error.kind(), NotFound | WrongType) => {
+                Vec::new()
+            }
+            listed => listed?,
         };
-        if let Ok(feed) = &feed {
-            positions.insert(source.via.clone(), feed.position().whole_until());
-        }
-        let steps = source
-            .clone()
-            .steps(tree.clone(), feed, positions.get(&source.via).copied());
-        all.push(steps.map(move |step| (index, step)).boxed());
+        mounts.retain(|mount| globs::may_reach(patterns, &mount.path));
+        Ok(mounts)
     }
-    Ok(select_all(all))
+
+    async fn sources(&self) -> Result<Vec<Source>> {
+        let only = match self.request.subzones_only {
+            true => MountFilter::Subzones,
+            false => MountFilter::All,
+        };
+        let mounts = self.mounts(only).await?;
+        if mounts.len() > MOUNTS_MAX {
+            return Err(Error::limit(
+                "the directory has too many mounts for one watch; watch its subdirectories",
+            )
+            .with("mounts_max", MOUNTS_MAX));
+        }
+        let own = ZoneMount {
+            path: self.filter.top.clone(),
+            ..ZoneMount::default()
+        };
+        let sources = [own].into_iter().chain(mounts).map(|mount| Source {
+            via: mount.via,
+            path: mount.path,
+            durable: self.request.durable,
+            problem: mount.problem,
+        });
+        Ok(sources.collect())
+    }
 }
 
-impl Source {
-    async fn open(&self, tree: &ZoneClient, after: Option<Revision>) -> Result<Box<dyn Feed>> {
-        let mut watch = Watch::default();
-        watch.query.start = after.map_or(WatchStart::Now, WatchStart::from);
-        if self.via.is_empty() && self.path != "/" {
-            watch.query.patterns.push(literal_glob(&self.path));
-        }
-        tree.clone().via(self.via.clone()).call(watch).await
-    }
-
-    /// Reads a zone's feed for ever, and opens it again after each failure.
-    fn steps(
-        self,
-        tree: ZoneClient,
-        mut opened: Result<Box<dyn Feed>>,
-        mut after: Option<Revision>,
-    ) -> BoxStream<'static, Step> {
-        Box::pin(stream! {
-            let mut reported = None;
-            loop {
-                let error = match opened {
-                    Err(error) => error,
-                    Ok(mut feed) => loop {
-                        let reached = *after.insert(feed.position().whole_until());
-                        yield Step::Reached(reached);
-                        let batch = match feed.next().await {
-                            Ok(batch) => batch,
-                            Err(error) => break error,
-                        };
-                        reported = None;
-                        for record in batch.into_records() {
-                            yield Step::Commit(Box::new(self.rewritten(record.into())));
-                        }
-                    },
-                };
-                if reported.replace(error.kind()) != Some(error.kind()) {
-                    yield Step::Failed(error);
-                }
-                sleep(RETRY_EVERY).await;
-                opened = self.open(&tree, after).await;
+impl Site {
+    /// Returns the split that made the last of these mounts, if that is a subzone in this cluster.
+    pub(crate) fn subzone_split(
+        &self,
+        via: Vec<u64>,
+    ) -> BoxFuture<'_, Result<Option<SplitRecord>>> {
+        Box::pin(async move {
+            let Some(mount) = via.first().and_then(|ino| self.state.mount(*ino)) else {
+                return Ok(None);
+            };
+            let via = via[1..].to_vec();
+            match &mount.target {
+                _ if via.is_empty() => Ok(mount.split.filter(|_| mount.is_subzone())),
+                Target::Here => self.subzone_split(via).await,
+                Target::Peer(_) => Ok(None),
+                Target::Zone(zone) => match self.call(zone, Call::SubzoneSplit { via }).await {
+                    // A member that cannot read the call has no subzones.
+                    Err(error) if error.kind() == Kind::Unsupported => Ok(None),
+                    found => found,
+                },
             }
         })
-    }
-
-    fn rewritten(&self, mut record: Record) -> Record {
-        for change in record.changes.iter_mut().filter(|_| !self.via.is_empty()) {
-            for path in change.old_path.iter_mut().chain([&mut change.path]) {
-                rebase(path, "/", &self.path);
-            }
-        }
-        record
     }
 }

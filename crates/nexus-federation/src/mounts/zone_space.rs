@@ -12,7 +12,7 @@ use nexus_service_api::{Context, Principal, join_prefixes};
 use tokio::time::Instant;
 
 use crate::mounts::idempotency;
-use crate::mounts::space::{Point, Space, at_beyond};
+use crate::mounts::space::{Point, Space, at_beyond, snapshot_name};
 use crate::records::{Reference, ReferenceKind, Target};
 use crate::site::{Located, Site};
 use crate::transactions::{LocateZones, is_preparation};
@@ -53,7 +53,7 @@ impl Space for Site {
     }
 
     /// A revision belongs to the zone that the path leads to now, unless it is from before the split
-    /// that made the mount. A time uses the mount points of that time where there were any.
+    /// that made the mount. A time or a snapshot uses the mount points of that moment, if there were any.
     async fn locate(
         &self,
         who: &Context,
@@ -62,17 +62,12 @@ impl Space for Site {
         enters: bool,
     ) -> Result<Option<(Point, String)>> {
         let files = self.state.files(who);
-        let when = At::clone(
-            at_beyond(at)
-                .filter(|it| !it.is_latest())
-                .as_ref()
-                .unwrap_or(at),
-        );
-        let Ok(when) = When::try_from(&when) else {
+        let Ok(when) = When::try_from(at) else {
             return Ok(None);
         };
-        let is_time = matches!(when, When::Time(_) | When::Ago(_));
-        if is_time && let Some((point, rest)) = files.mount_on(path, when.clone(), enters).await? {
+        let is_moment = matches!(when, When::Time(_) | When::Ago(_) | When::Snapshot(_));
+        if is_moment && let Some((point, rest)) = files.mount_on(path, when.clone(), enters).await?
+        {
             return Ok(Some((self.point_at(point)?, rest)));
         }
         let Some((point, rest)) = files.mount_on(path, When::Latest, enters).await? else {
@@ -80,11 +75,10 @@ impl Space for Site {
         };
         let split = self.state.mount(point.ino.0).and_then(|mount| mount.split);
         let is_own = match when {
-            When::Snapshot(_) => true,
             When::Revision(revision) | When::Operation(revision) => {
                 split.is_some_and(|split| revision.0 <= split.revision)
             }
-            _ => is_time && files.lstat(&point.path, when).await.is_ok(),
+            _ => is_moment && files.lstat(&point.path, when).await.is_ok(),
         };
         Ok(if is_own {
             None
@@ -94,7 +88,7 @@ impl Space for Site {
     }
 
     async fn below(&self, who: &Context, path: &str, at: &At) -> Result<(String, Vec<Point>)> {
-        let Some(at) = at_beyond(at) else {
+        let Some(at) = snapshot_name(at).map(At::from).or_else(|| at_beyond(at)) else {
             return Ok((path.to_owned(), Vec::new()));
         };
         let files = self.state.files(who);
@@ -142,7 +136,10 @@ impl Site {
                 if request.row.right != Right::Read {
                     self.node.await_mode(name).await;
                 }
-                let claim = Claim::of(&state.shares, &caller.context, point)?;
+                // Whoever may set the quotas below a mount also sees all of them.
+                let lists_quotas = request.get::<nexus_api::ListQuotas>();
+                let needed = lists_quotas.map_or(request.row.right, |_| Right::Admin);
+                let claim = Claim::within_cluster(&caller.context, point, needed).await?;
                 idempotency::shorten(&mut caller);
                 let is_plan = request.get::<LocateZones>().is_some();
 

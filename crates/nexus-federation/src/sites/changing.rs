@@ -369,7 +369,12 @@ impl Roster {
             };
             return Err(Error::conflict(problem).with("site", group.name(id)));
         }
-        if self.root.node.has_older_member().await {
+        if self
+            .root
+            .node
+            .has_older_member(crate::Feature::Transactions)
+            .await
+        {
             let message = "a member of the cluster cannot change the mode of a zone; upgrade it";
             return Err(Error::unsupported(message).with("site", group.name(group.own)));
         }

@@ -296,7 +296,7 @@ impl Roster {
         };
         let mut group = self.new_group(request.known_as.clone(), address, request.witness)?;
         group.joining = Some(ticket.share.clone());
-        self.root.node.create_zone(&self.zone).await?;
+        self.root.node.create_zone(&self.zone, None).await?;
         self.create(group).await
     }
 

@@ -29,6 +29,7 @@ impl Federation {
             self.zone.set_site(site);
         }
         self.is_confined = listed.is_some_and(|zone| zone.is_confined);
+        self.is_read_only = !is_writable;
         self.leads_sites = listed
             .is_some_and(ListedZone::is_shared)
             .then_some(is_writable);

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use nexus_api::{Batch, BatchChanged, BatchStep, Changed, MoveOptions, Rename, ZONE_MOUNT, ask};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller};
-use nexus_fs::BATCH_STEPS_MAX;
 use nexus_fs::across_zones::{MAY_RESTART, PREPARED_FOR, Phase, Transfer};
+use nexus_fs::{BATCH_STEPS_MAX, Intent};
 use nexus_kernel::{Error, Kind, Outcome, Result, Revision};
 use nexus_services::task::run_to_completion;
 use tokio::time::Instant;
@@ -73,6 +73,8 @@ impl Router {
                 parts: plan.parts.into_values().collect(),
                 has_several_steps: steps.len() > 1,
             };
+            // Even if the plan has failed, because `nexus mv` then copies and removes.
+            let intents = transaction.ask_hooks(steps).await.map_err(not_applied)?;
             match transaction.run(plan.failure).await {
                 Err(error)
                     if error.fact(MAY_RESTART).is_some()
@@ -87,6 +89,7 @@ impl Router {
                 }
                 results => {
                     let mut changes = transaction.in_order(results?);
+                    self.after_transfers(&caller.context, intents);
                     for (position, warning) in plan.warnings {
                         changes[position].warnings.push(warning);
                     }
@@ -108,6 +111,27 @@ struct Transaction<'a> {
 }
 
 impl Transaction<'_> {
+    /// Lets hooks refuse the moves and copies that the plan has turned into writes.
+    async fn ask_hooks(&self, steps: &[BatchStep]) -> Result<Vec<Intent>> {
+        let (who, mut intents) = (&self.caller.context, Vec::new());
+        for part in &self.parts {
+            for (step, position) in part.steps.iter().zip(&part.positions) {
+                let (action, from, to) = match (&steps[*position], step) {
+                    (BatchStep::Rename { from, to, .. }, BatchStep::Write { .. }) => {
+                        ("rename", from, to)
+                    }
+                    (BatchStep::Copy { from, to, .. }, BatchStep::Write { .. }) => {
+                        ("copy", from, to)
+                    }
+                    _ => continue,
+                };
+                let paths = [from.as_str(), to.as_str()];
+                intents.extend(self.router.before_transfer(who, action, paths).await?);
+            }
+        }
+        Ok(intents)
+    }
+
     async fn run(&self, failure: Option<Error>) -> Result<Results> {
         let failure = match failure.map(not_applied) {
             Some(error) if self.caller.idempotency.is_none() => return Err(error),

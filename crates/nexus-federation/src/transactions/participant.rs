@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{BatchPart, Destination, LocateZones, TransactionCall};
 use crate::mounts::router::{Route, Router, several_zones};
-use crate::mounts::rules::rule_of;
 use crate::records::Target;
 use crate::site::Site;
 use crate::transport::calls::{Call, encode};
@@ -78,8 +77,7 @@ impl Router {
     ) -> Result<Option<BatchChanged>> {
         let site = self.space.site();
         let (is_for_here, mut request) = (part.zone == site.state.name, AnyRequest::new(part));
-        let rule = rule_of(&request).expect("a part crosses mounts");
-        let answer = match self.locate(&caller.context, rule, &mut request).await? {
+        let answer = match self.locate(&caller.context, &mut request).await? {
             Route::Apart(point) => return Err(several_zones(&point)),
             Route::Through(point) => point.dispatch(caller, request).await?,
             Route::Here if is_for_here => {
@@ -122,6 +120,7 @@ impl Site {
                     .await?
                     .map(|revision| revision.0),
             )),
+            TransactionCall::Cut { id, step } => self.execute_cut_step(id, step).await,
             TransactionCall::Resolve { decider } => {
                 if let Some((id, _)) = transactions.prepared().filter(|part| part.1 == decider) {
                     self.resolve_part(id, &decider).await?;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
+use nexus_api::crossing::Parts;
 use nexus_api::path::is_within;
 use nexus_api::{
-    BatchStep, FileKind, GetMetadata, GetSharing, GetTags, MoveOptions, Precondition, Replace,
-    Stat, StatPath, WriteOptions, ZONE_MOUNT, ask,
+    BatchStep, FileKind, GetMetadata, GetTags, MoveOptions, Precondition, Replace, Stat, StatPath,
+    WriteOptions, ZONE_MOUNT, ask,
 };
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{OpenFile, ReadOptions};
@@ -19,7 +20,6 @@ use nexus_service_api::{Context, Fence};
 use super::{Destination, LocateZones};
 use crate::mounts::mapping::split_resource;
 use crate::mounts::router::Router;
-use crate::mounts::rules::Parts;
 
 /// The maximum number of zones in one transaction.
 const ZONES_MAX: usize = 16;
@@ -170,7 +170,8 @@ impl Source {
 impl Router {
     #[compile_once]
     pub(super) async fn plan_parts(&self, caller: &Caller, steps: &[BatchStep]) -> Result<Plan> {
-        if self.space.site().node.has_older_member().await {
+        let node = &self.space.site().node;
+        if node.has_older_member(crate::Feature::Transactions).await {
             return Err(refusal(
                 "the paths are in different zones, and a member of the cluster cannot change \
                  zones atomically; upgrade all members, or use `nexus mv`",
@@ -208,8 +209,10 @@ impl Router {
                     Err(error) => plan.failure = Some(error.with("step", position)),
                 }
             }
-            if plan.failure.is_none() && self.may_expose(who, from, &new).await {
-                plan.warnings.push((position, exposure(from)));
+            if plan.failure.is_none()
+                && let Some(warning) = self.new_readers(who, from, to).await
+            {
+                plan.warnings.push((position, warning));
             }
             let (leaves, arrives) = source.halves();
             if moves {
@@ -236,34 +239,6 @@ impl Router {
             plan.add_fence(fence, route)?;
         }
         Ok(plan)
-    }
-
-    /// Returns whether a file leaves a restricted directory, or a mount for the open tree around it.
-    #[compile_once]
-    async fn may_expose(&self, who: &Context, from: &str, to: &Destination) -> bool {
-        let sharing = self
-            .call(
-                who,
-                ask!(GetSharing {
-                    path: from.to_owned()
-                }),
-            )
-            .await;
-        match sharing.map(|it| it.restricted_at) {
-            Ok(None) => false,
-            // Every mounted directory is restricted for guests.
-            Ok(Some(path)) if !to.route.is_empty() => !self
-                .call(
-                    who,
-                    ask!(StatPath {
-                        path,
-                        no_follow: true
-                    }),
-                )
-                .await
-                .is_ok_and(|it| it.mount),
-            _ => true,
-        }
     }
 
     /// Reads a file. Its attributes come first, so that their revision covers everything else.
@@ -323,14 +298,6 @@ impl Router {
             metadata,
         })
     }
-}
-
-fn exposure(path: &str) -> String {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    format!(
-        "the roles that protected {name} stay in its old zone, so more people may be able to read \
-         it now; check the roles of the destination"
-    )
 }
 
 /// Returns the paths of the steps, followed by those of the fences.

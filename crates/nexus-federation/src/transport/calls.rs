@@ -15,12 +15,16 @@ use serde_json::Value;
 
 use crate::mounts::managing::Delegated;
 use crate::mounts::names;
+use crate::mounts::rules::Inherited;
 use crate::records::Reference;
 use crate::site::{Located, Site, no_such_zone};
 use crate::sites::mechanisms::SiteId;
 use crate::sites::messages::{ModeCall, Payload, RosterCall};
 use crate::transactions::TransactionCall;
 use crate::transport::member::GuestCall;
+use crate::transport::messages::{
+    EraseCall, ForkCall, HookMessage, QuotaCall, SnapshotCall, SqlCall,
+};
 use crate::transport::sent::{Proto, SentContext};
 
 /// How often a repeatable call is sent while its responses are lost.
@@ -46,6 +50,10 @@ pub(crate) enum Call {
         reference: String,
     },
     SetRole(RoleChange),
+    /// Removes the roles of the users of a destroyed zone.
+    ForgetGuests {
+        home: String,
+    },
     /// Returns the names of the zones that are mounted, or are being mounted.
     MountedZones {
         also_in_roots: bool,
@@ -64,13 +72,28 @@ pub(crate) enum Call {
         former: u64,
         subject: Option<String>,
     },
+    /// Gives a subzone the rules above it, and returns the grants inside it.
+    Inherit(Box<Inherited>),
+    /// Returns the roles on the root directory that a split may have copied.
+    RolesFromSplit,
     Reconcile {
         also_mounts: bool,
     },
     /// Fails if anything refers to the zone, and otherwise returns the references that it holds.
     PrepareDestroy,
+    Fork(ForkCall),
+    /// Each of these two names the reference of the mount that it concerns.
+    Quota(String, QuotaCall),
+    Sql(String, SqlCall),
+    Hook(Box<HookMessage>),
+    /// Returns the `SplitRecord` of the subzone that these mount points lead to.
+    SubzoneSplit {
+        via: Vec<u64>,
+    },
     Root(RootCall),
     Transaction(TransactionCall),
+    Snapshot(Box<SnapshotCall>),
+    Erase(SentContext, Box<EraseCall>),
     Mode(ModeCall),
     /// Delivers a message from another site to the zone's synchroniser.
     Synchronise {
@@ -85,8 +108,13 @@ pub(crate) enum RootCall {
     ZoneNames,
     /// Concerns the sites of the named zone.
     Roster(String, RosterCall),
+    /// Returns the description of a zone, if it exists.
+    DescribeZone {
+        name: String,
+    },
     CreateZone {
         name: String,
+        description: Option<String>,
     },
     DestroyZone {
         name: String,
@@ -137,6 +165,7 @@ impl Call {
             Self::Root(
                 CreateZone { .. } | DestroyZone { .. } | SkipRevisions { .. } | Lock { .. },
             ) => false,
+            Self::Fork(_) => false,
             _ => true,
         }
     }
@@ -146,6 +175,7 @@ impl Call {
         match self {
             Self::Manage(delegated) => delegated.is_change(),
             Self::Guest(call) => call.is_change(),
+            Self::Erase(_, call) => matches!(&**call, EraseCall::Erase(part) if !part.dry_run),
             Self::Mode(call) => matches!(call, ModeCall::Set(_)),
             Self::Synchronise { .. } | Self::Root(RootCall::Roster(_, RosterCall::Send { .. })) => {
                 true
@@ -157,12 +187,21 @@ impl Call {
             Self::Attach { .. }
             | Self::Release { .. }
             | Self::SetRole(_)
+            | Self::Fork(_)
             | Self::Transaction(_)
             | Self::CloseHistory { .. }
             | Self::Reconcile { .. } => true,
             Self::FindDirectory { .. }
             | Self::MountedZones { .. }
             | Self::Needs { .. }
+            | Self::Hook(_)
+            | Self::SubzoneSplit { .. }
+            | Self::ForgetGuests { .. }
+            | Self::Inherit(_)
+            | Self::Quota(..)
+            | Self::Sql(..)
+            | Self::RolesFromSplit
+            | Self::Snapshot(_)
             | Self::SplitOf { .. }
             | Self::PrepareDestroy => false,
         }
@@ -277,6 +316,9 @@ impl Site {
         if let (Call::SetRole(change), Some(site)) = (&mut call, &self.state.joined_as) {
             change.subject = names::of_actor(&change.subject, |id| names::id_at_site(site, id));
         }
+        if let (Call::ForgetGuests { home }, Some(site)) = (&mut call, &self.state.joined_as) {
+            *home = names::home_at_site(site, home);
+        }
         // Another site must not choose the references that this one releases.
         if matches!(call, Call::PrepareDestroy) && self.state.is_shared() {
             return Ok(Some(Value::Array(Vec::new())));
@@ -341,9 +383,19 @@ impl Site {
                 state.shares.owned_directory(&who, &path).await
             }),
             Call::Attach { who, reference } => reply(self.attach(who.0, *reference)),
-            Call::Release { reference } => {
-                reply(async move { state.remove_reference(&Context::system(), &reference).await })
-            }
+            Call::Release { reference } => reply(async move {
+                state
+                    .remove_reference(&Context::system(), &reference)
+                    .await?;
+                self.end_inheritance().await
+            }),
+            Call::Inherit(rules) => reply(self.inherit(*rules)),
+            Call::RolesFromSplit => reply(state.shares.roles_from_split()),
+            Call::ForgetGuests { home } => reply(self.forget_guests(home)),
+            Call::Quota(reference, call) => self.answer_quota_call(reference, call).boxed(),
+            Call::Sql(reference, call) => self.answer_sql_call(reference, call).boxed(),
+            Call::Hook(message) => self.answer_hook_message(*message).boxed(),
+            Call::SubzoneSplit { via } => reply(self.subzone_split(via)),
             Call::SetRole(change) => reply(self.change_role(change)),
             Call::MountedZones { also_in_roots } => reply(ok(state.mounted_zones(also_in_roots))),
             Call::Needs { reference } => reply(async move { self.needs(&reference).await }),
@@ -359,7 +411,10 @@ impl Site {
                 reply(self.reconcile_zone(also_mounts).map(Proto).map(Ok))
             }
             Call::Transaction(call) => self.execute_transaction_call(call).boxed(),
+            Call::Fork(call) => self.answer_fork_call(call).boxed(),
+            Call::Snapshot(call) => self.execute_snapshot_call(*call).boxed(),
             Call::PrepareDestroy => reply(self.prepare_destroy()),
+            Call::Erase(who, call) => self.execute_erase_call(who, *call).boxed(),
             Call::Mode(call) => self.answer_mode_call(call).boxed(),
             Call::Synchronise { from, body } => reply(self.synchronise(from, body)),
             Call::Root(call) => self.execute_in_root(call).boxed(),
@@ -371,7 +426,12 @@ impl Site {
         match call {
             RootCall::Roster(zone, call) => self.roster(&zone).answer(call).await,
             RootCall::ZoneNames => Ok(encode(node.zone_names())),
-            RootCall::CreateZone { name } => node.create_zone(&name).await.map(Proto).map(encode),
+            RootCall::DescribeZone { name } => Ok(encode(node.zone_description(&name))),
+            RootCall::CreateZone { name, description } => node
+                .create_zone(&name, description)
+                .await
+                .map(Proto)
+                .map(encode),
             RootCall::DestroyZone { name } => node.destroy_zone(&name).await.map(encode),
             RootCall::SkipRevisions { name } => node.skip_revisions(&name).await.map(encode),
             RootCall::Lock { lease } => Ok(encode(topology.grant(lease).await)),

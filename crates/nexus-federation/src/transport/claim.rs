@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use nexus_api::path::is_within;
-use nexus_api::{MOUNT_DEPTH_MAX, PrincipalKind, Rights};
+use nexus_api::personal::Home;
+use nexus_api::{MOUNT_DEPTH_MAX, PrincipalKind, ROOT_ZONE, Right, Rights};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::guest::{self, ADMINS, EVERYONE, mount_ended};
 use nexus_service_api::{Context, Delegation, Guest, Principal, Revocation, join_prefixes};
@@ -11,9 +12,11 @@ use nexus_services::sharing::Shares;
 use serde::{Deserialize, Serialize};
 
 use crate::mounts::mapping::rebase;
-use crate::mounts::names;
+use crate::mounts::rules::Version;
 use crate::mounts::space::Point;
-use crate::records::Reference;
+use crate::mounts::{links, names};
+use crate::records::{Reference, ReferenceKind, Target};
+use crate::site::is_root_administrator;
 use crate::state::Federation;
 use crate::transport::sent::{from_base64, to_base64};
 
@@ -38,6 +41,14 @@ pub(crate) struct Claim {
     prefixes: Vec<String>,
     /// The number of mounts crossed, including this one.
     depth: usize,
+    /// Whether the caller, or its delegator, stays an administrator. A peer is not believed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    administers: bool,
+    /// For a subzone, the rules that it must have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rules: Option<Version>,
+    #[serde(default)]
+    home: Home,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -54,7 +65,7 @@ impl Actor {
         }
     }
 
-    /// Returns the principal that this actor of `home` is in `zone`. It is never an administrator.
+    /// Returns the principal that this actor of `home` is in `zone`.
     fn abroad(&self, home: &str, zone: &str, rights: Rights) -> Principal {
         Principal {
             kind: if self.is_agent {
@@ -65,7 +76,7 @@ impl Actor {
             id: names::abroad(home, &self.id),
             key_id: None,
             zone: zone.to_owned(),
-            rights: rights.min(Rights::ReadWrite),
+            rights,
             prefix: None,
             expires: None,
             revocation: Revocation::default(),
@@ -131,7 +142,40 @@ impl Claim {
             is_read_only_mount: point.mount.read_only || who.guest().is_some_and(|it| it.read_only),
             prefixes,
             depth: who.guest().map_or(0, |guest| guest.depth) + 1,
+            administers: false,
+            rules: None,
+            home: sent_home(shares, context, point),
         })
+    }
+
+    /// Describes a caller that passes to a zone of the same cluster. An administrator stays one in a
+    /// subzone. Elsewhere only those of the root zone do, for an operation that needs it.
+    pub(crate) async fn within_cluster(
+        context: &Context,
+        point: &Point,
+        needed: Right,
+    ) -> Result<Self> {
+        let (shares, who) = (&point.site.state.shares, &*context.principal);
+        let mut claim = Self::of(shares, context, point)?;
+        // The prefix of a link confines it, but does not make roles apply to its creator.
+        let is_link = needed == Right::Read && links::is_for_link(context);
+        let is_admin = who.rights == Rights::Admin
+            && (who.prefix.is_none() || is_link)
+            && !claim.is_read_only_mount;
+        let state = &point.site.state;
+        if point.mount.is_subfork() && claim.key_may_write {
+            claim.is_read_only_mount |= !state.may_change_subfork(who, point.mount.ino).await?;
+        }
+        if let Some(subzone) = state.subzone_behind(&point.mount) {
+            claim.rules = Some(point.site.hand_down(&subzone).await?);
+            claim.administers = shares
+                .delegation(who)
+                .map_or(is_admin, |it| it.from.rights == Rights::Admin);
+        } else if is_admin && needed == Right::Admin {
+            let home = guest::split(&who.id).map_or(&*who.zone, |(home, _)| home);
+            claim.administers = home == ROOT_ZONE || is_root_administrator(who);
+        }
+        Ok(claim)
     }
 
     pub(crate) fn to_header(&self) -> Result<String> {
@@ -162,6 +206,7 @@ impl Claim {
         let mut names = delegation
             .chain(&self.groups)
             .chain(&self.on_behalf_of)
+            .chain(&self.home.user)
             .chain([&self.actor.id]);
         let is_plain = |text: &String| {
             text.len() <= NAME_BYTES_MAX
@@ -171,7 +216,11 @@ impl Claim {
         names.all(|name| !name.is_empty() && is_plain(name))
             && is_plain(&self.key)
             && !self.prefixes.is_empty()
-            && self.prefixes.iter().all(is_path)
+            && self
+                .prefixes
+                .iter()
+                .chain(&self.home.directory)
+                .all(is_path)
     }
 
     /// Replaces the principal of `context` with the guest that the caller is in `zone`.
@@ -199,7 +248,17 @@ impl Claim {
         } else {
             Rights::ReadOnly
         };
-        let mut principal = self.actor.abroad(home, &zone.name, rights);
+        let is_trusted = matches!(reference.kind, ReferenceKind::Local) && !zone.is_shared();
+        if let Some(version) = self.rules.filter(|_| is_trusted) {
+            zone.inheritance.check(version).await?;
+        }
+        let held = if self.administers && is_trusted {
+            Rights::Admin
+        } else {
+            rights
+        };
+        let own = self.delegation.as_ref().map_or(held, |_| rights);
+        let mut principal = self.actor.abroad(home, &zone.name, own);
         // Idempotency keys and open files are counted by key, and two zones may use the same id.
         principal.key_id = Some([&reference.id, ":", &self.key].concat());
         principal.expires = context.principal.expires;
@@ -216,7 +275,7 @@ impl Claim {
             directory: reference.directory,
             groups: self.groups.iter().map(abroad).collect(),
             delegation: self.delegation.map(|(from, agents)| Delegation {
-                from: from.abroad(home, &zone.name, rights),
+                from: from.abroad(home, &zone.name, held),
                 agents: agents.iter().map(abroad).collect(),
             }),
             read_only: self.is_read_only_mount || reference.read_only,
@@ -224,15 +283,47 @@ impl Claim {
             mount: reference.revocation.clone(),
             key: context.principal.revocation.clone(),
         };
-        context.principal = Arc::new(principal.visiting(guest));
-        let on_behalf_of = self.on_behalf_of.map(|actor| {
-            let (kind, id) = actor
-                .split_once(':')
-                .filter(|(kind, _)| *kind == "agent")
-                .unwrap_or(("user", actor.trim_start_matches("user:")));
-            format!("{kind}:{}", names::abroad(home, id))
-        });
-        context.on_behalf_of = on_behalf_of.map(Into::into);
+        let (user, is_subzone) = (
+            self.home.user.as_ref().map(abroad),
+            self.rules.is_some() && !names::is_peer(home),
+        );
+        let border = (!is_subzone).then_some(reference.directory);
+        let housed = zone.with_home(
+            principal.visiting(guest),
+            Home { user, ..self.home },
+            border,
+        );
+        context.principal = Arc::new(housed.await?);
+        context.on_behalf_of = self.on_behalf_of.map(|it| actor_abroad(home, &it).into());
         Ok(())
     }
+}
+
+fn actor_abroad(home: &str, actor: &str) -> String {
+    let (kind, id) = actor
+        .split_once(':')
+        .filter(|(kind, _)| *kind == "agent")
+        .unwrap_or(("user", actor.trim_start_matches("user:")));
+    format!("{kind}:{}", names::abroad(home, id))
+}
+
+/// Describes the home of a caller that passes a mount point. A subzone gets its path in the tree.
+fn sent_home(shares: &Shares, context: &Context, point: &Point) -> Home {
+    let (who, is_subzone) = (&*context.principal, point.mount.is_subzone());
+    let directory = match who.home_directory() {
+        Some(home) if is_subzone && who.guest().is_some() => Some(home.to_owned()),
+        Some(home) if is_subzone => Some(shares.placement().in_tree(home).into_owned()),
+        _ => home_beyond(who, point),
+    };
+    Home {
+        directory,
+        has_common_memories: is_subzone && who.has_common_memories(),
+        user: shares.user_behind(context),
+    }
+}
+
+/// Returns the caller's home directory relative to a mount point, if it is in that other zone.
+pub(crate) fn home_beyond(who: &Principal, point: &Point) -> Option<String> {
+    let mut home = who.placement().in_zone(who.home_directory()?)?.to_owned();
+    (point.mount.target != Target::Here && rebase(&mut home, &point.path, "/")).then_some(home)
 }

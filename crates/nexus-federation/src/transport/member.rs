@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_stream::try_stream;
 use futures::stream::BoxStream;
 use nexus_api::{BatchChanged, Changed, LineageEntry, LogPage, ReadLog, Record, Right, Version};
-use nexus_dispatch::requests::{ListVersionSources, RemoveDirectory, Watch};
+use nexus_dispatch::requests::{Finding, Inspect, ListVersionSources, RemoveDirectory, Watch};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Idempotency, Items, Remote};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -27,6 +27,7 @@ use crate::transport::sent::{Proto, SentContext, SentPrincipal, from_base64, to_
 use key_watch::KeyWatch;
 
 mod key_watch;
+mod knowledge;
 
 /// The header in which a member of the cluster states who is acting. A server must accept it only on
 /// the authenticated channel between members.
@@ -70,6 +71,8 @@ pub(crate) struct GuestCall {
 
 #[derive(Serialize, Deserialize)]
 enum GuestRequest {
+    Lookup(knowledge::Lookup),
+    Inspect(Inspect),
     LocateZones(LocateZones),
     BatchPart(BatchPart),
     RemoveDirectory {
@@ -105,6 +108,12 @@ impl GuestCall {
 
 impl GuestRequest {
     fn of(request: &AnyRequest) -> Option<Self> {
+        if let Some(inspect) = request.get::<Inspect>() {
+            return Some(Self::Inspect(inspect.clone()));
+        }
+        if let Some(lookup) = knowledge::Lookup::of(request) {
+            return Some(Self::Lookup(lookup));
+        }
         if let Some(paths) = request.get::<LocateZones>() {
             return Some(Self::LocateZones(paths.clone()));
         }
@@ -255,6 +264,8 @@ impl Site {
             request,
         });
         let read: fn(Value) -> Result<AnyAnswer> = match call.request {
+            GuestRequest::Inspect(_) => |reply| decode::<Finding>(reply).map(AnyAnswer::new),
+            GuestRequest::Lookup(ref lookup) => lookup.reader(),
             GuestRequest::LocateZones(_) => {
                 |reply| decode::<Vec<Destination>>(reply).map(AnyAnswer::new)
             }
@@ -291,6 +302,11 @@ impl Site {
             via: call.via,
         };
         match call.request {
+            GuestRequest::Inspect(inspect) => {
+                let answer = self.dispatch(&caller, AnyRequest::new(inspect)).await?;
+                Ok(encode(answer.into_inner::<Finding>()))
+            }
+            GuestRequest::Lookup(lookup) => lookup.serve(self, &caller).await,
             GuestRequest::LocateZones(paths) => {
                 let answer = self.dispatch(&caller, AnyRequest::new(paths)).await?;
                 Ok(encode(answer.into_inner::<Vec<Destination>>()))

@@ -250,9 +250,9 @@ impl PeerClient {
             false => request,
         };
         let asked = request.get::<OpenFile>().map(|open| open.options.clone());
-        let again =
-            crate::mounts::rules::rule_of(&request).filter(|_| request.row.right == Right::Read);
-        let again = again.and_then(|rule| (rule.duplicate)(&request));
+        let again = (request.row.right == Right::Read)
+            .then(|| request.duplicate())
+            .flatten();
         let mut answer = self.forward_once(mount, claim, &caller, request).await;
         if let (true, Some(again), Some(moved)) = (answer.is_err(), again, self.moved()) {
             answer = moved.forward_once(mount, claim, &caller, again).await;

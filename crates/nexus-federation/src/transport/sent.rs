@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use nexus_api::personal::{Home, Placement};
 use nexus_api::{PrincipalKind, Rights};
 use nexus_kernel::Timestamp;
 use nexus_proto::Wire;
@@ -36,6 +37,7 @@ struct SentGuest {
     /// The terms at the previous mount. They count when principals are compared, as they are to find
     /// the owner of an open file.
     previous: Option<Box<Self>>,
+    home: Option<(Placement, Home)>,
 }
 
 impl SentGuest {
@@ -49,6 +51,9 @@ impl SentGuest {
             delegation: guest.delegation.as_ref().map(sent),
             read_only: guest.read_only,
             depth: guest.depth,
+            home: who
+                .guest_home()
+                .map(|home| (who.placement().clone(), home.clone())),
             previous: Self::of(&Principal {
                 revocation: guest.key.clone(),
                 ..Principal::system()
@@ -106,7 +111,12 @@ impl SentPrincipal {
             revocation: Revocation::default(),
         };
         match self.guest {
-            Some(guest) => principal.visiting(guest.into_guest()),
+            Some(mut guest) => {
+                let (placement, home) = guest.home.take().unwrap_or_default();
+                principal
+                    .visiting(guest.into_guest())
+                    .with_home(placement, home)
+            }
             None => principal,
         }
     }

@@ -25,11 +25,14 @@ use crate::types::{At, FileKind, Ino, RemoveOptions};
 use crate::view::View;
 use crate::{keys, path};
 
+mod across_zones;
 mod copies;
 mod finding;
 mod permission;
 mod scrub;
 mod trees;
+
+pub use across_zones::{ErasePlan, EraseScope, Origins, Trace, Traces, never_existed};
 
 use permission::Contributions;
 pub use trees::TreeErasure;

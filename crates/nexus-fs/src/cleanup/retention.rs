@@ -43,6 +43,7 @@ mod collector;
 mod contents;
 mod deleted_versions;
 mod forks;
+mod inherited;
 mod inodes;
 mod lineage;
 pub(crate) mod memory;
@@ -84,6 +85,9 @@ pub(crate) struct PolicyRecord {
     /// Versions that do not know this field keep more history, never less.
     #[prost(message, optional, tag = "5")]
     keep: Option<thinning::ThinningRecord>,
+    /// Set only in the row [`inherited::ROW`], which has no limits of its own.
+    #[prost(message, optional, tag = "6")]
+    inherited: Option<inherited::TreePolicies>,
 }
 
 #[compile_once]
@@ -152,14 +156,23 @@ impl Session {
         self.commit_policy(set, pattern, put).await.map(|()| policy)
     }
 
-    /// Returns the zone's retention policies, sorted by pattern.
+    /// Returns the zone's retention policies, sorted by pattern. In a subzone, those from above
+    /// follow, with `inherited:` before their patterns.
     ///
     /// # Errors
     ///
     /// Returns `PermissionDenied` if the caller is not an administrator.
     pub async fn retention(&self) -> Result<Vec<RetentionPolicy>> {
         self.caller.administer().await?;
-        self.zone.policies().await
+        let mut policies = self.zone.policies().await?;
+        if let Some(above) = self.zone.inherited_policies().await? {
+            policies.retain(|policy| policy.pattern != inherited::ROW);
+            for mut policy in above.into_policies() {
+                policy.pattern.insert_str(0, "inherited:");
+                policies.push(policy);
+            }
+        }
+        Ok(policies)
     }
 
     /// Expands the path of a directory to the glob for everything below it. Returns any other
@@ -185,6 +198,9 @@ impl Session {
     pub async fn remove_retention(&self, pattern: &str) -> Result<()> {
         self.caller.administer().await?;
         self.refuse_agent("remove a retention policy")?;
+        if pattern == inherited::ROW && self.zone.inherited_policies().await?.is_some() {
+            return self.remove_policy(RETENTION_DEFAULT).await;
+        }
         let removed = self.remove_policy(pattern).await;
         match removed {
             Err(error) if error.kind() == Kind::NotFound => {
@@ -296,6 +312,7 @@ impl From<&RetentionPolicy> for PolicyRecord {
             actor: policy.actor.clone(),
             time: policy.time.0,
             keep: (!policy.keep.is_empty()).then(|| policy.keep.into()),
+            inherited: None,
         }
     }
 }

@@ -68,6 +68,7 @@ impl Handle {
             true => Action::Write,
             false => Action::Read,
         };
+        let _admitted = self.admit_change().await?;
         session.caller.permit_inode(action, ino).await?;
         check_range(&lock.range)?;
         let taken = session.zone.file_locks.take(locker.number, ino, lock);

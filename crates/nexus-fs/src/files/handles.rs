@@ -18,6 +18,7 @@ pub(crate) mod open_inodes;
 mod past;
 mod pieces;
 mod reservations;
+mod splitting;
 mod subtrees;
 
 use std::ops::Range;
@@ -44,6 +45,7 @@ use crate::tx::Tx;
 pub use crate::types::OpenMode;
 use crate::types::{At, DirEntry, Ino, SetAttributes, Stat};
 use crate::view::Child;
+pub(crate) use splitting::WritesPaused;
 
 pub(crate) use aging::run as write_back_by_age;
 use file_state::{OpenFile, WritableGuard};
@@ -111,6 +113,7 @@ impl Session {
     }
 
     async fn open_inode(&self, ino: Ino, actions: &[Action]) -> Result<Arc<OpenFile>> {
+        let _admitted = self.zone.handles.admit_open(actions).await;
         loop {
             let (path, chain) = self.caller.place_of(ino).await?;
             for action in actions {
@@ -257,11 +260,8 @@ impl Session {
     /// As [`stat`](Self::stat).
     pub async fn is_being_written(&self, path: &str) -> Result<bool> {
         let ino = self.lstat(path, crate::At::Latest).await?.ino;
-        Ok(self
-            .zone
-            .handles
-            .get(ino.0)
-            .is_some_and(|file| file.writers() > 0))
+        let file = self.zone.handles.get(ino.0);
+        Ok(file.is_some_and(|file| file.writers() > 0))
     }
 
     /// Returns the current path of an inode, using the first of its names.
@@ -323,6 +323,7 @@ impl Handle {
     /// `LimitExceeded` above [`READ_WHOLE_BYTES_MAX`](crate::READ_WHOLE_BYTES_MAX), `Corrupt`
     /// when stored content is damaged.
     pub async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
+        self.check_not_moved()?;
         self.check_still_may(Action::Read).await?;
         check_length(length)?;
         let end = offset.saturating_add(length as u64);
@@ -347,6 +348,7 @@ impl Handle {
 
     async fn put(&self, offset: Option<u64>, bytes: Bytes) -> Result<u64> {
         self.check_writable()?;
+        let _admitted = self.admit_change().await?;
         self.check_still_may(Action::Write).await?;
         self.file.make_room(&self.session, bytes.len()).await?;
         self.file.write(&self.session, offset, bytes).await
@@ -368,6 +370,7 @@ impl Handle {
     /// As [`write`](Self::write).
     pub async fn truncate(&self, size: u64) -> Result<()> {
         self.check_writable()?;
+        let _admitted = self.admit_change().await?;
         self.check_still_may(Action::Write).await?;
         self.file.truncate(&self.session, size).await
     }

@@ -30,6 +30,19 @@ impl Session {
         }
     }
 
+    /// Returns the revision at which this zone alone applied the caller's change with this key. It may
+    /// miss the latest commits.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the metastore.
+    #[doc(hidden)]
+    #[nexus_macros::compile_once]
+    pub async fn idempotency_key_used_at(&self, key: &str) -> Result<Option<Revision>> {
+        let receipt = Receipt::new(&self.zone.tree, self.context(), key, &[]);
+        receipt.used_alone_at(&self.zone.tree).await
+    }
+
     /// Returns a `Session` without an idempotency key or progress record, for a change that takes
     /// several commits.
     pub(crate) fn without_idempotency(&self) -> Self {

@@ -125,6 +125,23 @@ impl Session {
         Ok(self.quotas_along(&place.path, &place.chain).await)
     }
 
+    /// Gives the directories that a split has copied into the zone of `target` their quotas.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the stores.
+    #[doc(hidden)]
+    pub async fn copy_quotas(&self, split: &crate::PausedSplit<'_>, target: &Self) -> Result<()> {
+        let limited = self.zone.limited_directories();
+        let has_quota = |ino: u64| limited.binary_search(&ino).is_ok();
+        for (dir, copy) in split.copies_of(&has_quota).await? {
+            if let Some(row) = self.quota_rows().get(&dir.to_string()).await? {
+                target.store_limits(copy, Limits::read(&row)?).await?;
+            }
+        }
+        Ok(())
+    }
+
     fn quota_rows(&self) -> ZoneRows {
         ZoneRows {
             tree: Arc::clone(&self.zone.tree),

@@ -10,6 +10,7 @@
 
 mod create;
 mod merge;
+mod mounts;
 mod release;
 mod runs;
 

@@ -22,10 +22,12 @@ use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino};
 
 mod change;
+mod parts;
 
 use change::SnapshotChange;
 pub use nexus_api::NewSnapshot;
 pub(crate) use nexus_tree::snapshot_record::{SnapshotRecord, no_such_snapshot};
+use parts::PartChange;
 
 /// The maximum length of a snapshot's description, in bytes.
 pub const SNAPSHOT_DESCRIPTION_BYTES_MAX: usize = 4_096;
@@ -129,8 +131,7 @@ impl Session {
     /// write to the directory.
     pub async fn create_snapshot(&self, path: &str, new: NewSnapshot) -> Result<Snapshot> {
         self.zone.prepared.admit_read_of_all().await?;
-        self.change_snapshot(&SnapshotChange::Create { path, new })
-            .await
+        self.create_snapshot_over(path, new, &[]).await
     }
 
     /// Updates the description, tags, pin or expiry of a snapshot. Its revision does not change.
@@ -162,7 +163,7 @@ impl Session {
     ///
     /// Returns `NotFound` if the snapshot does not exist or the caller may not read its directory.
     pub async fn snapshot(&self, name: &str) -> Result<Snapshot> {
-        let (record, _) = self.seen_snapshot(name).await?;
+        let (record, _) = self.listed_snapshot(name).await?;
         Ok(snapshot(name, record))
     }
 
@@ -249,7 +250,20 @@ impl Session {
     }
 
     async fn sees(&self, record: &SnapshotRecord) -> Result<bool> {
+        if record.part_of.is_some() {
+            let is_at_home = self.context().principal.guest().is_none();
+            return Ok(is_at_home && is_permitted(self.caller.administer().await)?);
+        }
         is_permitted(self.permit_snapshot(Action::Read, record).await)
+    }
+
+    /// Like `seen_snapshot`, but only the zone's own administrators find a part.
+    async fn listed_snapshot(&self, name: &str) -> Result<(SnapshotRecord, Revision)> {
+        let (record, written) = self.seen_snapshot(name).await?;
+        match record.part_of.is_none() || self.sees(&record).await? {
+            true => Ok((record, written)),
+            false => Err(no_such_snapshot(name)),
+        }
     }
 
     /// Checks a permission on a snapshot's directory, at the path that it had when the snapshot was
@@ -261,6 +275,7 @@ impl Session {
     }
 
     /// Returns the record of a snapshot that is visible to the caller, and the revision of its row.
+    /// Anybody may read at a part, which gives no more access than its revision does.
     #[compile_once]
     pub(crate) async fn seen_snapshot(&self, name: &str) -> Result<(SnapshotRecord, Revision)> {
         let view = self.zone.view(At::Latest).await?;
@@ -268,7 +283,7 @@ impl Session {
         let row = row.ok_or_else(|| no_such_snapshot(name))?;
         let written = row.revision;
         let record = SnapshotRecord::decode_row(row)?;
-        match self.sees(&record).await? {
+        match record.part_of.is_some() || self.sees(&record).await? {
             true => Ok((record, written)),
             false => Err(no_such_snapshot(name)),
         }
@@ -306,10 +321,16 @@ impl Session {
                 Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
                 applied => applied?,
             };
-            if !matches!(change, SnapshotChange::Create { .. }) {
-                tx.makes_room();
+            let mut durability = Durability::Sync;
+            match change {
+                SnapshotChange::Create { .. } => {}
+                SnapshotChange::Part {
+                    change: PartChange::Add(_),
+                    ..
+                } => durability = Durability::Relaxed,
+                _ => tx.makes_room(),
             }
-            if let Some(committed) = tx.commit(Durability::Sync).await? {
+            if let Some(committed) = tx.commit(durability).await? {
                 record.made_by(committed.revision);
                 return Ok(snapshot(&name, record));
             }

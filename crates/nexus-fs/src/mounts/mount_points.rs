@@ -10,7 +10,7 @@ use nexus_tree::mounts::MountPoints;
 
 use crate::forks::is_forked;
 use crate::history::log::ChangeKind;
-use crate::records::{InodeRecord, MOUNT};
+use crate::records::{ChangeRecord, InodeRecord, MOUNT};
 use crate::resolve::End;
 use crate::session::Session;
 use crate::steps::{CustomStep, Slot, Step, exists};
@@ -219,19 +219,18 @@ pub(crate) fn check_plain(tx: &Tx<'_>, path: &str, chain: &[u64]) -> Result<()> 
 }
 
 /// Creates the inode of a mount point from the record of a directory, and logs the change.
-pub(crate) async fn link_mount_point(
-    tx: &mut Tx<'_>,
+pub(crate) async fn link_mount_point<'a>(
+    tx: &'a mut Tx<'_>,
     path: &str,
     ino: u64,
     record: InodeRecord,
-) -> Result<()> {
+) -> Result<&'a mut ChangeRecord> {
     let (parent, kind) = (record.parent, MOUNT);
     tx.create_named(ino, InodeRecord { kind, ..record }).await?;
-    tx.note(ChangeKind::DirCreate, path, ino, parent);
     tx.also(format_with_mounts(tx.tree().content.algorithm()));
     // A concurrent removal or fork of an ancestor must start again, and see the mount.
     tx.moves_directory();
-    Ok(())
+    Ok(tx.note(ChangeKind::DirCreate, path, ino, parent))
 }
 
 struct RemoveMountPoint(u64);

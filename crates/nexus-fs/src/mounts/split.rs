@@ -2,17 +2,21 @@
 //!
 //! Only the present state moves. The directory is copied while it keeps changing. Then the zone's
 //! commits are paused, the differences are copied, and one commit replaces the directory.
+//!
+//! Inodes keep their numbers, by which FUSE mounts find them again.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt, stream};
-use nexus_kernel::{Durability, Error, Op, Result, Revision};
+use nexus_kernel::{Durability, Error, Op, Outcome, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use tokio::sync::OwnedRwLockWriteGuard;
 
+use crate::coordination::locks::LockQuery;
+use crate::files::handles::WritesPaused;
 use crate::history::log::ChangeKind;
 use crate::keys;
 use crate::mounts::mount_points::{check_plain, link_mount_point};
@@ -41,12 +45,17 @@ pub struct Split {
     copied: BTreeMap<String, Copied>,
     /// The symbolic links that lead out of the directory.
     outward_links: Vec<String>,
+    /// The files that were open for writing during the pause.
+    open_files: Vec<String>,
+    /// The inodes of the new zone with lower numbers came from the old zone.
+    first_new_ino: u64,
 }
 
 /// A [`Split`] whose copy is complete. No file of the old zone changes while it exists.
 pub struct PausedSplit<'a> {
     split: &'a Split,
     _pause: OwnedRwLockWriteGuard<()>,
+    _writes: WritesPaused,
     _unopened: Vec<crate::callbacks::Removal>,
     /// The last revision of the old zone that has the directory.
     pub revision: Revision,
@@ -95,6 +104,8 @@ impl Split {
             rename: Box::new(rename),
             copied: BTreeMap::new(),
             outward_links: Vec::new(),
+            open_files: Vec::new(),
+            first_new_ino: 0,
         }
     }
 
@@ -124,22 +135,30 @@ impl Split {
     ///
     /// # Errors
     ///
-    /// `Conflict` if a file is open for writing, because its unflushed writes would be lost.
+    /// `Conflict` if a lock is held in the directory, because it would be lost.
     /// Otherwise as [`copy`](Self::copy).
     pub async fn pause(&mut self) -> Result<PausedSplit<'_>> {
         let zone = Arc::clone(&self.from.zone);
+        // A split that a lock refuses should not commit half of its holder's writes.
+        self.check_unlocked().await?;
+        let writes = self.from.pause_writes(self.top).await?;
         let pause = zone.tree.mounts.pause_commits().await;
         let revision = self.copy().await?;
         self.from.check_has_no_tasks(self.top).await?;
+        self.check_unlocked().await?;
         let mut unopened = Vec::new();
+        self.open_files.clear();
         for (path, copied) in &self.copied {
             match zone.tree.hooks.begin_removal(copied.ino) {
                 Some(guard) => unopened.push(guard),
-                None if zone.handles.is_being_written(copied.ino) => {
+                None if zone.handles.has_unflushed_writes(copied.ino) => {
                     return Err(Error::conflict(
-                        "a file in the directory is open for writing; close it, and split again",
+                        "a file with unflushed writes has just moved into the directory; split again",
                     )
                     .with("file", path.trim_start_matches('/')));
+                }
+                None if zone.handles.is_being_written(copied.ino) => {
+                    self.open_files.push(path.clone());
                 }
                 None => {}
             }
@@ -147,9 +166,43 @@ impl Split {
         Ok(PausedSplit {
             split: self,
             _pause: pause,
+            _writes: writes,
             _unopened: unopened,
             revision,
         })
+    }
+
+    async fn check_unlocked(&self) -> Result<()> {
+        let (top, _) = self.from.caller.place_of(Ino(self.top)).await?;
+        let locked = |path: &str| {
+            let inside = path.strip_prefix(top.as_str()).unwrap_or(path);
+            Error::conflict(
+                "a lock is held in the directory, and cannot move to another zone; release it or \
+                 stop the program that holds it, and split again",
+            )
+            .with("file", format!(".{inside}"))
+        };
+        let view = self.from.zone.view(At::Latest).await?;
+        for ino in self.from.zone.file_locks.locked() {
+            if let Some((path, _)) = view.path_within(ino, self.top).await? {
+                return Err(locked(&path));
+            }
+        }
+        let mut query = LockQuery {
+            path_prefix: Some(top.clone()),
+            limit: 1,
+            ..LockQuery::default()
+        };
+        loop {
+            let page = self.from.list_locks(query.clone()).await?;
+            if let Some(lock) = page.locks.first() {
+                return Err(locked(lock.path.as_deref().unwrap_or_default()));
+            }
+            if page.next.is_none() {
+                return Ok(());
+            }
+            query.cursor = page.next;
+        }
     }
 
     /// Returns the number of files, directories and links below the directory.
@@ -162,6 +215,13 @@ impl Split {
     #[must_use]
     pub fn outward_links(&self) -> &[String] {
         &self.outward_links
+    }
+
+    /// Returns the paths, in the new zone, of the files that were open for writing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn open_files(&self) -> &[String] {
+        &self.open_files
     }
 }
 
@@ -192,22 +252,56 @@ impl PausedSplit<'_> {
     ///
     /// Any error from the stores.
     pub async fn replace(self, ino: Ino) -> Result<()> {
-        let (top, point) = (self.split.top, ino.0);
-        let step = Step::Custom(Box::new(Replace { top, point }));
-        let replaced = self.split.from.caller.run(step, Durability::Sync);
-        replaced.await.map(drop)
+        self.replace_with(ino, None, None).await
+    }
+
+    /// Works like [`replace`](Self::replace), and the commit also removes a setting and is logged as an
+    /// `operation`.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if a lease was granted during the pause, and any error from the stores.
+    #[doc(hidden)]
+    pub async fn replace_with(
+        self,
+        ino: Ino,
+        setting: Option<String>,
+        operation: Option<&'static str>,
+    ) -> Result<()> {
+        let split = self.split;
+        split.check_unlocked().await?;
+        let step = Step::Custom(Box::new(Replace {
+            top: split.top,
+            point: ino.0,
+            first_new_ino: split.first_new_ino,
+            setting,
+            operation,
+        }));
+        let replaced = split.from.caller.run(step, Durability::Sync).await;
+        if !matches!(&replaced, Err(error) if error.outcome() == Outcome::NotApplied) {
+            for copied in split.copied.values() {
+                split.from.zone.handles.mark_moved(copied.ino);
+            }
+        }
+        replaced.map(drop)
     }
 }
 
 struct Replace {
     top: u64,
     point: u64,
+    first_new_ino: u64,
+    setting: Option<String>,
+    operation: Option<&'static str>,
 }
 
 #[async_trait]
 impl CustomStep for Replace {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
         tx.ignores_pause();
+        if let Some(name) = self.operation {
+            tx.as_operation(name, Vec::new());
+        }
         let (path, _) = tx.caller.place_of(Ino(self.top)).await?;
         let directory = tx.inode_mut(self.top).await?.clone();
         tx.note(ChangeKind::DirDelete, &path, self.top, directory.parent);
@@ -216,7 +310,11 @@ impl CustomStep for Replace {
             changed: tx.now.0,
             ..directory
         };
-        link_mount_point(tx, &path, self.point, record).await?;
+        // FUSE mounts recognise a split by this size.
+        link_mount_point(tx, &path, self.point, record).await?.size = self.first_new_ino;
+        if let Some(name) = &self.setting {
+            tx.also(Op::Delete(keys::setting(name)));
+        }
         Ok(Some(self.point))
     }
 }

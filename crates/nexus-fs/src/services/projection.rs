@@ -216,7 +216,9 @@ impl Projection {
                 for entry in page {
                     let name = keys::parse_snapshot(&entry.key)?;
                     let record = SnapshotRecord::decode_row(entry.value)?;
-                    rows.push(rows::snapshot(name, record));
+                    if record.part_of.is_none() {
+                        rows.push(rows::snapshot(name, record));
+                    }
                 }
                 yield Edit::Insert(SNAPSHOTS, rows);
             }

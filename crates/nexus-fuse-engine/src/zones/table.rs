@@ -22,6 +22,13 @@ use crate::coherence::{Coherence, Invalidator};
 use crate::history::numbers::{STATE_MAX, in_part, part_of};
 use crate::volume::{MountedVolume, Name, Volume};
 
+mod splits;
+
+use splits::{Following, SplitOff, on_split};
+
+/// A mounted zone, named by the kernel's number for its mount point, or `None` for the outermost one.
+pub(super) type ZoneId = Option<Ino>;
+
 /// The number of mounted zones above which the least recently used one is closed. Each open zone
 /// costs a thread and a change feed.
 const OPEN_ZONES_MAX: usize = 64;
@@ -34,6 +41,8 @@ pub(crate) struct Table {
     numbers: RwLock<Numbers>,
     open: Mutex<HashMap<Ino, Arc<Entered>>>,
     notifier: SetOnce<Notifier>,
+    home_news: Arc<Invalidator>,
+    following: Following,
     uses: AtomicU64,
     this: Weak<Self>,
 }
@@ -45,6 +54,12 @@ struct Numbers {
     /// The mount point and original part of each allocated part, from the largest downward.
     parts: Vec<(Ino, u32)>,
     allocated: HashMap<(Ino, u32), u32>,
+    /// The zones that were split off while they were shown, by mount point.
+    splits: HashMap<Ino, SplitOff>,
+    /// The kernel's numbers for their mount points, which are those of the former directories.
+    former: HashMap<(ZoneId, Ino), Ino>,
+    /// Where the inodes that are known to have moved in a split are now, by the kernel's number.
+    moved: HashMap<Ino, (ZoneId, Ino)>,
 }
 
 struct Point {
@@ -86,12 +101,39 @@ impl Numbers {
         self.parts.get(index as usize).copied()
     }
 
-    fn known(&self, point: &Point, ino: Ino) -> Option<Ino> {
-        if point.top.get() == Some(&ino) {
-            return Some(point.ino);
+    fn known(&self, zone: ZoneId, ino: Ino) -> Option<Ino> {
+        if let Some(former) = self.former.get(&(zone, ino)) {
+            return Some(*former);
         }
-        let part = self.allocated.get(&(point.ino, part_of(ino)))?;
-        Some(in_part(*part, ino))
+        if let Some(point) = zone
+            && self.points.get(&point)?.top.get() == Some(&ino)
+        {
+            return Some(point);
+        }
+        match self.first_zone(zone, ino) {
+            Some(point) => Some(in_part(*self.allocated.get(&(point, part_of(ino)))?, ino)),
+            None => self.origin(ino).is_none().then_some(ino),
+        }
+    }
+
+    fn allocate(&mut self, zone: ZoneId, ino: Ino) -> Option<Ino> {
+        if let Some(known) = self.known(zone, ino) {
+            return Some(known);
+        }
+        let key = (self.first_zone(zone, ino)?, part_of(ino));
+        let count = u32::try_from(self.parts.len()).ok();
+        let part = STATE_MAX - count.filter(|count| *count < STATE_MAX / 2)?;
+        self.allocated.insert(key, part);
+        self.parts.push(key);
+        Some(in_part(part, ino))
+    }
+
+    fn place(&self, ino: Ino) -> (ZoneId, Ino) {
+        match (self.moved.get(&ino), self.origin(ino)) {
+            (Some(place), _) => *place,
+            (None, Some((point, part))) => (Some(point), in_part(part, ino)),
+            (None, None) => (None, ino),
+        }
     }
 }
 
@@ -103,6 +145,8 @@ impl Table {
             numbers: RwLock::default(),
             open: Mutex::default(),
             notifier: SetOnce::new(),
+            home_news: Arc::new(Invalidator::new(None, on_split(this, None))),
+            following: Following::default(),
             uses: AtomicU64::new(0),
             this: Weak::clone(this),
         })
@@ -114,60 +158,63 @@ impl Table {
         let _ = self.notifier.set(notifier);
     }
 
+    pub(crate) fn home_news(&self) -> Arc<Invalidator> {
+        Arc::clone(&self.home_news)
+    }
+
     pub(super) fn entered(&self) -> Vec<Arc<Entered>> {
         self.open.lock().values().cloned().collect()
     }
 
     pub(super) fn add_point(&self, ino: Ino, (parent, name): Name<'_>) {
-        let table = Weak::clone(&self.this);
-        let renumber = move |inner: Ino| {
-            let table = table.upgrade()?;
-            let numbers = table.numbers.read();
-            numbers.known(numbers.points.get(&ino)?, inner)
-        };
-        let mut numbers = self.numbers.write();
-        let point = numbers.points.entry(ino).or_insert_with(|| {
-            Arc::new(Point {
-                ino,
-                name: Mutex::new((parent, String::new())),
-                top: OnceLock::new(),
-                news: Arc::new(Invalidator::renumbering(Box::new(renumber))),
-                opening: AsyncMutex::default(),
-            })
-        });
+        let points = &mut self.numbers.write().points;
+        let point = points.entry(ino).or_insert_with(|| self.new_point(ino));
         *point.name.lock() = (parent, name.to_owned());
+    }
+
+    fn new_point(&self, ino: Ino) -> Arc<Point> {
+        let table = Weak::clone(&self.this);
+        let renumber = move |inner: Ino| table.upgrade()?.numbers.read().known(Some(ino), inner);
+        let news = Invalidator::new(Some(Box::new(renumber)), on_split(&self.this, Some(ino)));
+        Arc::new(Point {
+            ino,
+            name: Mutex::new((ino, String::new())),
+            top: OnceLock::new(),
+            news: Arc::new(news),
+            opening: AsyncMutex::default(),
+        })
     }
 
     /// Returns the kernel's number for an inode of a mounted zone or of the outermost one.
     pub(super) fn shown(&self, zone: Option<&Entered>, ino: Ino) -> Result<Ino> {
-        let used_up = || Error::limit("the mount has used up its inode numbers; mount it again");
-        let Some(zone) = zone else {
-            let is_taken = part_of(ino) != 0 && self.numbers.read().origin(ino).is_some();
-            return if is_taken { Err(used_up()) } else { Ok(ino) };
+        let zone = zone.map(Entered::point);
+        let (known, has_moved) = {
+            let numbers = self.numbers.read();
+            let has_moved = numbers.first_zone(zone, ino) != zone;
+            (numbers.known(zone, ino), has_moved)
         };
-        if let Some(known) = self.numbers.read().known(&zone.point, ino) {
+        if let (Some(known), false) = (known, has_moved) {
             return Ok(known);
         }
-        let (mut numbers, key) = (self.numbers.write(), (zone.point(), part_of(ino)));
-        let next = u32::try_from(numbers.parts.len()).ok();
-        let next = next.filter(|count| *count < STATE_MAX / 2);
-        let next = STATE_MAX - next.ok_or_else(used_up)?;
-        let part = *numbers.allocated.entry(key).or_insert(next);
-        if part == next {
-            numbers.parts.push(key);
+        let mut numbers = self.numbers.write();
+        let used_up = || Error::limit("the mount has used up its inode numbers; mount it again");
+        let shown = numbers.allocate(zone, ino).ok_or_else(used_up)?;
+        if has_moved && !numbers.splits.contains_key(&shown) {
+            numbers.moved.insert(shown, (zone, ino));
         }
-        Ok(in_part(part, ino))
+        Ok(shown)
+    }
+
+    /// Returns where an inode that the kernel knows was last seen.
+    pub(super) fn place(&self, ino: Ino) -> (ZoneId, Ino) {
+        self.numbers.read().place(ino)
     }
 
     /// Returns the zone of an inode that the kernel knows, and the inode's number there.
     pub(super) async fn locate(&self, ino: Ino) -> Result<(Option<Arc<Entered>>, Ino)> {
-        if part_of(ino) == 0 {
-            return Ok((None, ino));
-        }
-        let origin = self.numbers.read().origin(ino);
-        Ok(match origin {
-            Some((point, part)) => (self.enter(point).await?, in_part(part, ino)),
-            None => (None, ino),
+        Ok(match self.place(ino) {
+            (Some(point), ino) => (self.enter(point).await?, ino),
+            (None, ino) => (None, ino),
         })
     }
 

@@ -129,9 +129,9 @@ impl Work<'_> {
 }
 
 fn check(ask: &ConsolidateMemories, files: &Session) -> Result<()> {
-    if files.context().principal.guest().is_some() {
+    if ask.use_model && crate::personal::is_from_peer(files) {
         return Err(Error::denied(
-            "memories cannot be consolidated through a mount; use a key of their zone",
+            "a guest from another cluster cannot use this node's language model; give `text` or `keep`",
         ));
     }
     let decisions = usize::from(ask.text.is_some()) + usize::from(ask.keep.is_some());

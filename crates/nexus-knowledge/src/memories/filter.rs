@@ -41,26 +41,22 @@ fn naming(texts: &Rows, entity: &str) -> Result<Rows> {
 impl MemoryFilter {
     /// Selects the part of the catalog that is in the requested scope, and the directories above it.
     pub(super) fn in_scope(&self, catalog: &Rows) -> Result<Rows> {
-        let (mut roots, mut chosen, mut ways) = (self.roots.0.clone(), Rows::default(), Vec::new());
+        let (mut chosen, mut ways) = (Rows::default(), Vec::new());
         // The innermost root decides a memory's scope.
-        roots.sort();
-        roots.dedup();
-        for root in roots {
-            let all = subtree(catalog, &root)?;
+        for root in &self.roots.in_tree {
+            let all = self.subtree(catalog, root)?;
             if !all.is_empty() {
-                chosen = Rows::union(vec![
-                    chosen.without(&all),
-                    self.in_scope_below(&root, &all)?,
-                ]);
+                chosen = Rows::union(vec![chosen.without(&all), self.in_scope_below(root, &all)?]);
                 let above = root
                     .match_indices('/')
                     .map(|(end, _)| root[..end].to_owned());
                 for path in
                     above.chain(["", "/agents", "/users"].map(|name| format!("{root}{name}")))
                 {
+                    let path = self.roots.placement.in_zone(&path).unwrap_or("/");
                     ways.push(
                         catalog
-                            .with(&Key::Path(&path).bytes())?
+                            .with(&Key::Path(path).bytes())?
                             .with(&Key::Directory.bytes())?,
                     );
                 }
@@ -68,6 +64,21 @@ impl MemoryFilter {
         }
         ways.push(chosen);
         Ok(Rows::union(ways))
+    }
+
+    /// Selects a directory of the tree, and what is below it.
+    fn subtree(&self, rows: &Rows, directory: &str) -> Result<Rows> {
+        let part = self.roots.placement.part_of(directory);
+        part.map_or_else(|| Ok(Rows::default()), |part| subtree(rows, part))
+    }
+
+    /// Selects what is below a directory of the tree.
+    fn below(&self, rows: &Rows, directory: &str) -> Result<Rows> {
+        match self.roots.placement.part_of(directory) {
+            None => Ok(Rows::default()),
+            Some("/") => Ok(rows.clone()),
+            Some(part) => rows.with(&Key::Below(part).bytes()),
+        }
     }
 
     fn in_scope_below(&self, root: &str, all: &Rows) -> Result<Rows> {
@@ -84,14 +95,16 @@ impl MemoryFilter {
             .chain(["global".to_owned()]);
         let named = named
             .filter(|within| own.covers(scope, within))
-            .map(|within| subtree(all, &format!("{root}/{within}")));
+            .map(|within| self.subtree(all, &format!("{root}/{within}")));
         let mut chosen = named.collect::<Result<Vec<_>>>()?;
         if own.covers(scope, "") {
-            let mut rest = all.without(&all.with(&Key::Below(&format!("{root}/global")).bytes())?);
+            let mut rest = all.without(&self.below(all, &format!("{root}/global"))?);
             for directory in ["agents", "users"].map(|name| format!("{root}/{name}")) {
-                let entries = all.with(&Key::In(&directory).bytes())?;
-                chosen.push(entries.without(&entries.with(&Key::Directory.bytes())?));
-                rest = rest.without(&all.with(&Key::Below(&directory).bytes())?);
+                if let Some(path) = self.roots.placement.in_zone(&directory) {
+                    let entries = all.with(&Key::In(path.trim_end_matches('/')).bytes())?;
+                    chosen.push(entries.without(&entries.with(&Key::Directory.bytes())?));
+                }
+                rest = rest.without(&self.below(all, &directory)?);
             }
             chosen.push(rest);
         }

@@ -15,7 +15,9 @@ use tokio::time::timeout;
 use super::filter::expired;
 use super::{NAME, Roots, read};
 use crate::Knowledge;
+use crate::files::{at_home, in_zone};
 use crate::index::{File, Index, WaitPolicy};
+use crate::personal::own_directory;
 
 const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
 const EXPIRED_AT_ONCE: usize = 1_000;
@@ -23,6 +25,14 @@ const RELATED_MAX: usize = 1_000;
 
 #[compile_once]
 impl Knowledge {
+    /// A guest's home is chosen in another zone, so it makes only the guest's personal memories erasable.
+    async fn erasable_by_guest(&self, files: &Session) -> Result<Vec<String>> {
+        let common = Roots::of(None, &*self.directories, &*self.surroundings).await?;
+        let mut directories = common.parts_of("/", false);
+        directories.extend(at_home(files, &join(NAME, &own_directory(files))).ok());
+        Ok(directories)
+    }
+
     /// Permanently erases a memory and its history. See [`nexus_api::Forget`].
     ///
     /// # Errors
@@ -35,15 +45,20 @@ impl Knowledge {
         // Check the resolved path too, because a symbolic link in a memory directory may point
         // elsewhere.
         let (directory, name) = path.rsplit_once('/').unwrap_or_default();
+        let directory = if directory.is_empty() { "/" } else { directory };
         let path = join(&files.locate(directory, At::Latest).await?.0, name);
         roots.check(&path)?;
+        let roots = match files.context().principal.has_crossed_border() {
+            true => self.erasable_by_guest(files).await?,
+            false => roots.parts_of("/", false),
+        };
         let related = related(files, &path).await;
         self.start_if_stored().await?;
         let (index, files) = (Arc::clone(&self.index), files.clone());
         // Use a separate task, so that the index is purged after the commit even if the caller
         // disconnects.
         let forgetting = tokio::spawn(async move {
-            let bounds = files.check_administers().await.err().map(|_| &roots.0[..]);
+            let bounds = files.check_administers().await.err().map(|_| &roots[..]);
             let erased = files.erase(&path, bounds, None).await?;
             // Without contents, this repeats an erasure that may have been interrupted.
             let is_repeated = erased.contents.is_empty();
@@ -76,7 +91,7 @@ async fn related(files: &Session, path: &str) -> Vec<String> {
         for other in named.into_iter().take(RELATED_MAX) {
             // The path is out of date if their directory was moved, copied or merged from a fork.
             let beside = join(directory, other.rsplit('/').next().unwrap_or_default());
-            for candidate in [other, beside] {
+            for candidate in in_zone(files, &other).into_iter().chain([beside]) {
                 if has_text(files, &candidate, At::Latest).await {
                     found.insert(candidate);
                 }
@@ -112,18 +127,24 @@ async fn has_text(files: &Session, path: &str, at: At) -> bool {
 pub(crate) async fn erase_expired_periodically(
     index: Arc<Index>,
     registered: Arc<dyn ServiceRows>,
+    surroundings: Arc<dyn ServiceRows>,
 ) {
     loop {
         let _ = timeout(LOOK_EVERY, index.has_expired.notified()).await;
-        if let Err(error) = forget_expired(&index, &*registered).await {
+        if let Err(error) = forget_expired(&index, &*registered, &*surroundings).await {
             tracing::warn!(%error, "cannot erase expired memories");
         }
     }
 }
 
-async fn forget_expired(index: &Arc<Index>, registered: &dyn ServiceRows) -> Result<()> {
+async fn forget_expired(
+    index: &Arc<Index>,
+    registered: &dyn ServiceRows,
+    surroundings: &dyn ServiceRows,
+) -> Result<()> {
     let files = &index.files;
-    let (roots, now) = (Roots::of(files, registered).await?, files.now());
+    let roots = Roots::of(None, registered, surroundings).await?;
+    let now = files.now();
     let view = index
         .look(
             files,
@@ -138,7 +159,12 @@ async fn forget_expired(index: &Arc<Index>, registered: &dyn ServiceRows) -> Res
         // administrator has registered those memories, so they are deleted but keep their history.
         let is_memory = |file: &File| {
             roots.within(&file.path).is_some()
-                || file.path.rsplit('/').skip(1).any(|name| name == NAME)
+                || roots
+                    .placement
+                    .in_tree(&file.path)
+                    .rsplit('/')
+                    .skip(1)
+                    .any(|name| name == NAME)
         };
         let files = view.files_with(&expired(&view, now))?;
         let memories = files
@@ -147,7 +173,7 @@ async fn forget_expired(index: &Arc<Index>, registered: &dyn ServiceRows) -> Res
             .filter(|it| it.as_ref().map_or(true, is_memory));
         Ok((
             memories.take(EXPIRED_AT_ONCE).collect::<Result<Vec<_>>>()?,
-            roots,
+            roots.parts_of("/", false),
         ))
     });
     let ((memories, roots), mut outcome, mut all) = (listed.await?, Ok(()), Vec::new());
@@ -156,7 +182,7 @@ async fn forget_expired(index: &Arc<Index>, registered: &dyn ServiceRows) -> Res
     }
     let erasing = index.begin_erasure().await;
     for File { path, etag, .. } in memories {
-        let forgotten = match files.erase(&path, Some(&roots.0), Some(etag)).await {
+        let forgotten = match files.erase(&path, Some(&roots), Some(etag)).await {
             Ok(erased) => {
                 all.push(erased);
                 Ok(())

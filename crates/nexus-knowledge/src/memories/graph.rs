@@ -33,15 +33,18 @@ impl Knowledge {
         ask: GetMemoryGraph,
     ) -> Result<MemoryGraph> {
         let depth = bounded("depth", ask.depth, 2, DEPTH_MAX)?;
-        let choice = self
-            .choice(
-                caller,
-                ask!(Recall {
-                    scope: ask.scope,
-                    at: ask.at
-                }),
-            )
-            .await?;
+        let recall = ask!(Recall {
+            scope: ask.scope,
+            at: ask.at
+        });
+        if self.has_none_for_guest(caller, &recall).await? {
+            return Ok(MemoryGraph {
+                entities: Vec::new(),
+                relations: Vec::new(),
+                truncated: false,
+            });
+        }
+        let choice = self.choice(caller, recall).await?;
         let mut view = self.view_for(caller, &choice, WaitPolicy::Usual).await?;
         self.index
             .blocking(move |index| {

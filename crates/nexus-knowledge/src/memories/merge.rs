@@ -100,7 +100,7 @@ pub(super) async fn supersede(
             let path = format!("{}/{name}.md", newest.directory());
             files.check_may(Action::Create, &path).await?;
             let mut note = merged(&old, newest, &text)?;
-            note.set("merged_by", files.context().principal.actor());
+            note.set("merged_by", files.context().principal.actor_in_tree());
             (path, note, None)
         }
         Successor::Existing(kept) => {
@@ -122,8 +122,8 @@ pub(super) async fn supersede(
     for Member { memory, stat, note } in old.iter().copied() {
         let (mut note, is_older) = (note.clone(), memory.valid_from <= by.valid_from);
         let end = if is_older { by.valid_from } else { now };
-        note.supersede(stat.modified, &path, end)?;
-        new.add_superseded(&memory.path);
+        note.supersede(stat.modified, &roots.placement.in_tree(&path), end)?;
+        new.add_superseded(&roots.placement.in_tree(&memory.path));
         steps.push(write(&memory.path, &note, Some(stat)));
         sources.push((memory.path.clone(), stat.clone()));
     }

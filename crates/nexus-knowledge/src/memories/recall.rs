@@ -8,13 +8,13 @@ use nexus_api::{MemoryScope, MemoryState, Recall, Recollection};
 use nexus_documents::outline;
 use nexus_fs::{At, Etag};
 use nexus_index::Rows;
-use nexus_kernel::{Error, Result, Revision, Timestamp};
+use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_ranking::{Wanted, rank_among, tokens};
 
 use super::filter::MemoryFilter;
-use super::{PersonalDirectories, memory};
-use crate::files::if_accessible;
+use super::{PersonalDirectories, Roots, memory};
+use crate::files::{if_accessible, is_mounted};
 use crate::index::catalog::{MODIFIED, time_value};
 use crate::index::content::{ABOUT_FROM, ABOUT_UNTIL, VALID_FROM};
 use crate::index::{File, Key, Proposals, Question, View, WaitPolicy};
@@ -124,15 +124,36 @@ fn best(proposals: &Proposals, cues: &Cues, now: Timestamp) -> Result<Vec<Recall
     Ok(all.take(proposals.wanted.limit).collect())
 }
 
+/// Refuses a directory that holds no memories. A guest may name a whole mount, to search all in it.
+fn check_directory(caller: &Requester, roots: &Roots, ask: &Recall) -> Result<()> {
+    let who = &caller.files.context().principal;
+    let takes_any = ask.scope == MemoryScope::Global || who.has_crossed_border();
+    match ask.directory.as_deref() {
+        Some("/") if who.guest().is_some() => Ok(()),
+        Some(directory) if !(takes_any && directory.starts_with('/')) => {
+            roots.check(directory).map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the directories of this zone in which a request looks for memories.
+async fn searched(caller: &Requester, roots: &Roots, ask: &Recall) -> Result<Vec<String>> {
+    let only_global = ask.scope == MemoryScope::Global && ask.directory.is_some();
+    let mut paths = Vec::new();
+    for path in roots.parts_of(ask.directory.as_deref().unwrap_or("/"), only_global) {
+        if !is_mounted(&caller.files, &path).await? {
+            paths.push(path);
+        }
+    }
+    Ok(paths)
+}
+
 #[compile_once]
 impl Knowledge {
     pub(super) async fn choice(&self, caller: &Requester, ask: Recall) -> Result<MemoryFilter> {
         let roots = self.roots(&caller.files).await?;
-        ask.directory
-            .as_deref()
-            .filter(|directory| ask.scope != MemoryScope::Global || !directory.starts_with('/'))
-            .map(|directory| roots.check(directory))
-            .transpose()?;
+        check_directory(caller, &roots, &ask)?;
         self.start()?;
         Ok(MemoryFilter {
             roots,
@@ -149,11 +170,7 @@ impl Knowledge {
         choice: &MemoryFilter,
         policy: WaitPolicy,
     ) -> Result<View> {
-        let paths = match (&choice.ask.directory, choice.ask.scope) {
-            (Some(directory), MemoryScope::Global) => choice.roots.global_in(directory),
-            (Some(directory), _) => vec![directory.clone()],
-            (None, _) => choice.roots.0.clone(),
-        };
+        let paths = searched(caller, &choice.roots, &choice.ask).await?;
         let filter = choice.clone();
         self.index
             .look(
@@ -213,21 +230,24 @@ impl Knowledge {
         Ok((chosen, revision, missing, choice))
     }
 
-    /// Refuses a guest everything but active global memories, and returns whether it can reach a
-    /// directory of them. A zone therefore builds no index merely because it is mounted.
-    async fn has_any_for_guest(&self, guest: &Requester, ask: &Recall) -> Result<bool> {
-        if ask.scope != MemoryScope::Global || ask.state != MemoryState::Active {
-            return Err(Error::denied(
-                "only active memories of the scope `global` cross a mount; use a key of the zone",
-            ));
+    /// Returns whether the caller is a guest who can reach no directory of the requested memories. A
+    /// zone therefore builds no index merely because it is mounted.
+    pub(super) async fn has_none_for_guest(
+        &self,
+        caller: &Requester,
+        ask: &Recall,
+    ) -> Result<bool> {
+        if caller.files.context().principal.guest().is_none() {
+            return Ok(false);
         }
-        let roots = self.roots(&guest.files).await?;
-        for path in roots.global_in(ask.directory.as_deref().unwrap_or("/")) {
-            if if_accessible(guest.files.stat(&path, At::Latest).await)?.is_some() {
-                return Ok(true);
+        let roots = self.roots(&caller.files).await?;
+        check_directory(caller, &roots, ask)?;
+        for path in searched(caller, &roots, ask).await? {
+            if if_accessible(caller.files.stat(&path, At::Latest).await)?.is_some() {
+                return Ok(false);
             }
         }
-        Ok(false)
+        Ok(true)
     }
 
     /// Returns the memories that match a query and filters. See [`Recall`].
@@ -246,9 +266,7 @@ impl Knowledge {
                 Recall::TOKENS_MAX,
             )?,
         );
-        if caller.files.context().principal.guest().is_some()
-            && !self.has_any_for_guest(caller, &ask).await?
-        {
+        if self.has_none_for_guest(caller, &ask).await? {
             return Ok(Recollection::default());
         }
         let (wanted, mut missing) = match ask

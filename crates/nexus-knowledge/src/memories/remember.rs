@@ -15,11 +15,11 @@ use serde_json::{Value, json};
 
 use super::{Roots, memory, read, scope_at};
 use crate::duplicates::normal_form;
-use crate::files::{if_accessible, lost_race, over};
+use crate::files::{if_accessible, in_tree, is_mounted, lost_race, over};
 use crate::index::WaitPolicy;
 use crate::mentions::model::{self, Extraction};
 use crate::note::{self, Facts, Note};
-use crate::personal::check_no_link;
+use crate::personal::{check_no_link, is_from_peer};
 use crate::{Knowledge, Requester, check_fraction};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;
@@ -82,7 +82,7 @@ impl Knowledge {
         let within = roots.check(&path)?;
         if !matches!(ask.scope, MemoryScope::Zone | MemoryScope::Global) {
             let directory = ask.directory.as_deref();
-            if let Some(inner) = directory.filter(|it| roots.within(it) != Some("")) {
+            if let Some(inner) = directory.filter(|it| roots.within(it).as_deref() != Some("")) {
                 return Err(Error::invalid(
                     "a personal memory would not be private in this directory; use \
                      /memories or a registered directory, or the scope `zone`",
@@ -90,10 +90,15 @@ impl Knowledge {
                 .with("directory", inner.escape_debug()));
             }
             let inside = within.splitn(3, '/').last().unwrap_or_default();
-            check_no_link(files, &path[..path.len() - inside.len() - 1]).await?;
+            check_no_link(files, &path[..path.len().saturating_sub(inside.len() + 1)]).await?;
         }
         let may_write = files.context().principal.rights != Rights::ReadOnly;
-        let (mut model, mut mentions) = (self.language_model().ok().filter(|_| may_write), None);
+        let (mut model, mut mentions) = (
+            self.language_model()
+                .ok()
+                .filter(|_| may_write && !is_from_peer(files)),
+            None,
+        );
         for _ in 0..ATTEMPTS_MAX {
             let alone = self.remembering.lock().await;
             let (mut draft, outcome) = match &ask.name {
@@ -147,7 +152,7 @@ impl Knowledge {
             one_per_file: true,
         };
         let (similar, _, _, choice) = self.choose(view, choice, Some(wanted), COMPARED).await?;
-        let reach = |path: &str| match scope_at(choice.roots.within(path).unwrap_or_default()).0 {
+        let reach = |path: &str| match scope_at(&choice.roots.within(path).unwrap_or_default()).0 {
             MemoryScope::Agent => 0,
             MemoryScope::User => 1,
             MemoryScope::Zone => 2,
@@ -228,6 +233,7 @@ async fn without_recalled(
             .filter(|_| number < CITED_MAX)
             .map(|(said, path)| (said, format!("/{path}")))
             && roots.within(&path).is_some()
+            && !is_mounted(files, &path).await?
             && let Some((note, stat)) = short_memory(files, &path).await?
             && is_as_recalled(said, &note.body)
         {
@@ -390,7 +396,7 @@ fn add(note: &mut Note, ask: &Remember, files: &Session) -> Result<()> {
     note.set("pinned", facts.pinned || ask.pinned);
     // The sole author of an unpinned memory may change the expiry time that it has. Otherwise the
     // longer life applies, so a repetition never makes a permanent memory expire.
-    let by = files.context().principal.actor();
+    let by = files.context().principal.actor_in_tree();
     let authors = note.list("sources");
     let is_own = !authors.is_empty() && authors.iter().all(|source| source["by"] == by);
     let longest = facts
@@ -431,6 +437,14 @@ fn add(note: &mut Note, ask: &Remember, files: &Session) -> Result<()> {
     Ok(())
 }
 
+/// A guest must not learn the paths above the mounted directory.
+fn shown_successor<'p>(files: &Session, path: &'p str) -> &'p str {
+    match files.context().principal.has_crossed_border() {
+        true => path.rsplit('/').next().unwrap_or_default(),
+        false => path,
+    }
+}
+
 async fn superseded(
     files: &Session,
     roots: &Roots,
@@ -445,7 +459,10 @@ async fn superseded(
     let refusal = match note.front.get("superseded_by") {
         Some(other) => {
             Error::conflict("this memory is already superseded; supersede its replacement instead")
-                .with("by", other.as_str().unwrap_or_default())
+                .with(
+                    "by",
+                    shown_successor(files, other.as_str().unwrap_or_default()),
+                )
         }
         None if path == new.path || ask.pending => Error::invalid(
             "a memory cannot be superseded by itself, or by a memory that awaits approval",
@@ -454,8 +471,8 @@ async fn superseded(
             "the superseded memory's validity would end before it began; give a later time",
         ),
         None => {
-            note.supersede(stat.modified, &new.path, end)?;
-            new.note.add_superseded(path);
+            note.supersede(stat.modified, &in_tree(files, &new.path), end)?;
+            new.note.add_superseded(&in_tree(files, path));
             return Ok(Draft {
                 path: path.to_owned(),
                 before: Some(stat),

@@ -8,7 +8,7 @@ use nexus_macros::compile_once;
 use serde::{Deserialize, Serialize};
 
 use super::package::Package;
-use super::{SHARED, Tiers};
+use super::{SHARED, SYSTEM, Tiers};
 use crate::Requester;
 use crate::files::{self, check_name, if_accessible};
 use crate::search::LIMIT_MAX;
@@ -84,10 +84,7 @@ async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
     package.check()?;
     for name in package.summary(None).dependencies {
         if name != package.name()
-            && tiers
-                .find_in(&name, vec![SHARED, tiers.directory(SkillTier::System)])
-                .await?
-                .is_none()
+            && tiers.find_in(&name, vec![SHARED, SYSTEM]).await?.is_none()
             && tiers.find_dependency(&package.path, &name).await?.is_some()
         {
             return Err(Error::not_found(

@@ -1,6 +1,12 @@
 //! Protobuf conversions for mounts and peers.
 
-use super::{messages, requests};
+use nexus_api::MountFilter;
+
+use super::{enumerations, messages, requests};
+
+enumerations! {
+    MountFilter = MountFilter { All, Subzones, Borders, EarlierSplits } or All;
+}
 
 messages! {
     ZoneMount = ZoneMount { path, source, read_only, via, root_of, problem, }
@@ -16,11 +22,12 @@ messages! {
 requests! {
     MountZone = MountZoneRequest { source, path, read_only, root_of, }
     UnmountZone = UnmountZoneRequest { path, root_of, }
-    ListMounts = ListMountsRequest { path, unchecked, }
+    ListMounts = ListMountsRequest { path, unchecked, only, }
     ListRoots = ListRootsRequest { }
-    SplitZone = SplitZoneRequest { path, name, }
+    SplitZone = SplitZoneRequest { path, name, independent, }
+    AdoptZone = AdoptZoneRequest { path, }
     ReconcileMounts = ReconcileMountsRequest { }
-    WatchTree = WatchTreeRequest { path, cursor, }
+    WatchTree = WatchTreeRequest { path, cursor, patterns, kinds, actor, session, durable, subzones_only, after, }
     ShareZone = ShareZoneRequest {
         path, peer, role, everyone, read_only, expires = expires_ns, url, fingerprint,
     }

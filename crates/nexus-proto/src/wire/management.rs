@@ -71,11 +71,11 @@ messages! {
 
 requests! {
     CreateSnapshot = CreateSnapshotRequest {
-        path, name, description, tags, pinned, expires = expires_ns,
+        path, name, description, tags, pinned, expires = expires_ns, cross_mounts,
     }
-    GetSnapshot = GetSnapshotRequest { name, }
+    GetSnapshot = GetSnapshotRequest { name, path, }
     ListSnapshots = ListSnapshotsRequest { path, tag, limit, cursor, }
-    DeleteSnapshot = DeleteSnapshotRequest { name, }
+    DeleteSnapshot = DeleteSnapshotRequest { name, path, }
     ListUploads = ListUploadsRequest { all, limit, cursor, }
     CancelUpload = CancelUploadRequest { id, }
     SetRetention = SetRetentionRequest { pattern, max_age_ms, max_versions, keep, }
@@ -104,7 +104,7 @@ requests! {
     GetKey = GetKeyRequest { key_id, }
     LimitKey = LimitKeyRequest { key_id, rate, }
     RevokeKey = RevokeKeyRequest { key_id, }
-    ErasePath = EraseRequest { path, dry_run, confirm, }
+    ErasePath = EraseRequest { path, dry_run, confirm, cross_mounts, }
     CollectGarbage = GcRequest { dry_run, }
     Verify = VerifyRequest { }
 }
@@ -118,6 +118,7 @@ impl Wire for UpdateSnapshot {
             description: self.description,
             tags: self.tags.map(|tags| v1::SnapshotTags { tags }),
             pinned: self.pinned,
+            path: self.path,
             expires_ns: self.expires.map(|time| time.map_or(0, |time| time.0)),
         }
     }
@@ -129,6 +130,7 @@ impl Wire for UpdateSnapshot {
             description: message.description,
             tags: message.tags.map(|all| all.tags),
             pinned: message.pinned,
+            path: message.path,
             expires: expires.map(|time| Some(Timestamp(time)).filter(|time| time.0 != 0)),
         }))
     }

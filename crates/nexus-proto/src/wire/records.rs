@@ -15,7 +15,7 @@ messages! {
 }
 
 requests! {
-    AskSql = SqlRequest { sql, limit, timeout_ms, stale, }
+    AskSql = SqlRequest { sql, limit, timeout_ms, stale, no_mounts, cross_mounts, }
     GetSqlSchema = SqlSchemaRequest { }
     GetRecordsStatus = RecordsStatusRequest { }
     WaitForRecords = WaitForRecordsRequest { revision, timeout_ms, }

@@ -2,8 +2,9 @@
 //! sent again.
 
 use bytes::Bytes;
-use nexus_client::Stat;
-use nexus_kernel::Result;
+use nexus_client::{Finish, Piece, Stat};
+use nexus_fuse_engine::VolumeFile;
+use nexus_kernel::{Kind, Result};
 
 use super::{OpenFile, State, missing_handle};
 use crate::write_ahead_log::{Reopened, WriteAheadLog};
@@ -55,6 +56,37 @@ impl OpenFile {
             }
         }
         Ok(true)
+    }
+
+    /// See [`VolumeFile::move_writes_to`]. The split has stored every write that the node accepted.
+    pub(crate) async fn move_writes_to(&self, successor: &dyn VolumeFile) -> Result<()> {
+        let mut state = self.state.lock().await;
+        self.check(&mut state)?;
+        if state.wal.is_empty() {
+            return Ok(());
+        }
+        let Err(error) = self.send(&mut state, Finish::Flush).await else {
+            return Ok(());
+        };
+        let is_gone = error.kind() == Kind::NotFound && state.handle.is_none();
+        let applied = match error.fact("pieces_applied").map(str::parse::<usize>) {
+            Some(Ok(applied)) => applied,
+            _ if is_gone && state.wal.was_all_unsent() => 0,
+            _ => return Err(error),
+        };
+        let rest = state.wal.take_rest(applied);
+        // If the writes are lost on the way, the file's other writers must fail too.
+        state.is_changed = true;
+        self.note(&state);
+        for piece in rest {
+            match piece {
+                Piece::Put(offset, bytes) => successor.write(Some(offset), bytes).await?,
+                Piece::Append(bytes) => successor.write(None, bytes).await?,
+                Piece::Truncate(size) => successor.truncate(size).await?,
+            }
+        }
+        state.is_changed = false;
+        Ok(())
     }
 
     pub(super) fn lost(&self, state: &mut State) {

@@ -157,6 +157,10 @@ impl VolumeFile for BehindFile {
         self.remote().await?.lock_in_the_way(lock, wait).await
     }
 
+    async fn move_writes_to(&self, successor: &dyn VolumeFile) -> Result<()> {
+        self.remote().await?.move_writes_to(successor).await
+    }
+
     async fn close(self: Arc<Self>) -> Result<()> {
         let closed = match &self.inner {
             Inner::Draft(draft) => draft.close().await,

@@ -19,7 +19,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Version};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use nexus_api::FeedPosition;
+use nexus_api::{FeedPosition, LEFT_OUT_HEADER};
 use nexus_dispatch::requests::Raw;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_proto::Wire;
@@ -65,13 +65,15 @@ pub(super) async fn open(
     head.headers
         .insert(TE, HeaderValue::from_static("trailers"));
     head.headers.insert(CHANNEL, HeaderValue::from_static("?"));
-    let watch = Watch {
+    let mut watch = Watch {
         connection,
         cache,
         head,
         body,
+        left_out: None,
     };
     let mut answer = watch.send().await?;
+    watch.left_out = answer.headers().get(LEFT_OUT_HEADER).cloned();
     Ok(match watch.subscribe(&mut answer).await {
         Some(revisions) => {
             answer.map(|body| Body::new(StreamBody::new(watch.frames(body, revisions))))
@@ -85,6 +87,8 @@ struct Watch {
     cache: Arc<dyn CacheStore>,
     head: Parts,
     body: Bytes,
+    /// The mounts that the client knows to be left out.
+    left_out: Option<HeaderValue>,
 }
 
 impl Watch {
@@ -164,6 +168,12 @@ impl Watch {
                 .send()
                 .await
                 .unwrap_or_else(|error| protocol.refuse(error));
+            let left_out = answer.headers().get(LEFT_OUT_HEADER);
+            if left_out.is_some() && left_out != self.left_out.as_ref() {
+                return protocol.refuse(Error::unavailable(
+                    "the mounts in the watched directory have changed; resume the watch from its last position",
+                ));
+            }
             if !has_failed_as(&answer, Kind::LimitExceeded) || begun.elapsed() > PULSE {
                 return answer;
             }

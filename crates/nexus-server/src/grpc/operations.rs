@@ -123,9 +123,10 @@ async fn call<A>(
     // waste time.
     let hashed = (served.policy.retry == Retry::WithKey).then_some(&request.get_ref()[..]);
     let mut zone = shared.client_of(request.extensions(), hashed)?;
-    let replication = zone.note_replication();
+    let notes = zone.take_notes();
     let mut response = tonic::Response::new(codec.call(&zone, request.into_inner()).await?);
-    if let Some(level) = replication.level() {
+    notes.left_out.write_to(response.metadata_mut().as_mut());
+    if let Some(level) = notes.level() {
         response.metadata_mut().insert(
             REPLICATION_HEADER,
             AsciiMetadataValue::from_static(level.as_str()),

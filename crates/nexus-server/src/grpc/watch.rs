@@ -10,13 +10,14 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_api::FeedPosition;
 use nexus_app::encoded::unknown;
+use nexus_dispatch::LeftOut;
 use nexus_dispatch::requests::{FeedBatch, Raw, Watch, WatchQuery, WatchStart};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_proto::Wire;
 use nexus_proto::v1::{self, WatchRequest};
 use nexus_types::parts::record_in_parts;
 use nexus_types::{ChangeKind, Record};
-use tonic::Request;
+use tonic::{Request, Response, Status};
 
 use super::{Answers, status};
 use crate::pausing::streamed;
@@ -26,8 +27,12 @@ use crate::shared::Shared;
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
 /// Streams the commits of the feed, one message each, until the node stops.
-pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
-    let zone = shared.client_of(request.extensions(), None)?;
+pub(super) async fn watch(
+    shared: Shared,
+    request: Request<Bytes>,
+) -> Result<(Answers<Bytes>, LeftOut)> {
+    let mut zone = shared.client_of(request.extensions(), None)?;
+    let notes = zone.take_notes();
     let pause = request.extensions().get().cloned();
     let Raw(request) = Raw::<WatchRequest>::decode(request.into_inner())?;
     let in_parts = request.in_parts;
@@ -40,12 +45,20 @@ pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Ans
             messages = Arc::new(Messages(parts.map(message).collect()));
         }
         let each = (0..messages.0.len()).map(move |number| Ok(messages.0[number].clone()));
-        Ok::<_, tonic::Status>(Some((stream::iter(each), feed)))
+        Ok::<_, Status>(Some((stream::iter(each), feed)))
     });
-    Ok(batches
-        .try_flatten()
-        .take_until(ended.cancelled_owned())
-        .boxed())
+    let messages = batches.try_flatten().take_until(ended.cancelled_owned());
+    Ok((messages.boxed(), notes.left_out.clone()))
+}
+
+/// Moves the mounts that a watch leaves out into the headers of its response.
+pub(super) fn naming_left_out<T>(
+    response: Result<Response<(T, LeftOut)>, Status>,
+) -> Result<Response<T>, Status> {
+    let (messages, left_out) = response?.into_inner();
+    let mut response = Response::new(messages);
+    left_out.write_to(response.metadata_mut().as_mut());
+    Ok(response)
 }
 
 /// The commits of a batch, each encoded as a message.

@@ -91,15 +91,11 @@ pub(super) async fn events(
 ) -> Answer<Response> {
     let wait = parse_wait(params.wait.as_deref().unwrap_or("0"))?;
     let limit = page_limit(params.limit)?;
-    let mut feed = open(&zone, params, &headers).await?;
+    let (left_out, mut feed) = open(zone, params, &headers).await?;
     let mut streams = [stream::EVENT_STREAM, NDJSON].into_iter();
     if let Some(content_type) = streams.find(|kind| accepts(&headers, kind)) {
-        return Ok(stream::answer(
-            feed,
-            &shared,
-            pause.map(|it| it.0),
-            content_type,
-        ));
+        let answer = stream::answer(feed, &shared, pause.map(|it| it.0), content_type);
+        return Ok((left_out, answer).into_response());
     }
     crate::audit::note_wait(!wait.is_zero());
     let next = feed.next_within(wait);
@@ -109,14 +105,15 @@ pub(super) async fn events(
         Some(batch) => event::page(&batch, limit, &shared.app.zone_id),
         None => event::written(Vec::new(), feed.position()),
     };
-    Ok(([(CONTENT_TYPE, "application/json")], page).into_response())
+    Ok((left_out, [(CONTENT_TYPE, "application/json")], page).into_response())
 }
 
+/// Returns the header that names the mounts that the feed leaves out, and the feed.
 async fn open(
-    zone: &ZoneClient,
+    mut zone: ZoneClient,
     params: EventsParams,
     headers: &HeaderMap,
-) -> Result<Box<dyn Feed>> {
+) -> Result<(HeaderMap, Box<dyn Feed>)> {
     let start = match (last_seen(headers)?, params.after, params.cursor) {
         (Some(seen), _, _) => WatchStart::After(seen),
         (None, Some(_), Some(_)) => {
@@ -142,7 +139,10 @@ async fn open(
         query,
         zone: params.zone,
     };
-    zone.call(watch).await
+    let (notes, mut left_out) = (zone.take_notes(), HeaderMap::new());
+    let feed = zone.call(watch).await?;
+    notes.left_out.write_to(&mut left_out);
+    Ok((left_out, feed))
 }
 
 /// Returns the position in `Last-Event-ID`. An empty value means that the client has seen no event.

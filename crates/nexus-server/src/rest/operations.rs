@@ -77,12 +77,13 @@ impl Route {
             }
         };
         let mut zone = shared.client_of(&extensions, Some(&json))?;
-        let replication = zone.note_replication();
+        let notes = zone.take_notes();
         let answer = self.answer(&zone, json, lines).await;
-        let header = replication
-            .level()
-            .map(|it| [(REPLICATION_HEADER, it.as_str())]);
-        let answer = answer.map(|response| (header, response).into_response());
+        let header = notes.level().map(|it| [(REPLICATION_HEADER, it.as_str())]);
+        let answer = answer.map(|mut response| {
+            notes.left_out.write_to(response.headers_mut());
+            (header, response).into_response()
+        });
         answer.map_err(|error| match self.served.row.asks {
             Asks::Query => in_address(error).into(),
             Asks::Body => error.into(),

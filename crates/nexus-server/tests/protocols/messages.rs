@@ -62,7 +62,10 @@ async fn refusals(server: &Server, bytes: usize) -> Vec<(&'static str, Status)> 
     call!(FeedClient.get_cursor(GetCursorRequest { name: text() }));
     call!(LocksClient.inspect(InspectLockRequest { resource: text() }));
     call!(RetentionClient.remove(RemoveRetentionRequest { pattern: text() }));
-    call!(SnapshotsClient.get(GetSnapshotRequest { name: text() }));
+    call!(SnapshotsClient.get(GetSnapshotRequest {
+        name: text(),
+        path: None
+    }));
     call!(WorkspacesClient.get(WorkspaceRequest { path: text() }));
     let names = vec![text().into_bytes().into()];
     let part = Some(Part::Blobs(BlobNames { names }));

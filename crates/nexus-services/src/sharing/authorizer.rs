@@ -15,9 +15,9 @@ use nexus_service_api::{PendingChange, Principal};
 
 use super::effective_access::EffectiveAccess;
 use super::grant_ancestors::GrantAncestors;
-use super::personal::{self, Personal};
+use super::personal::Personal;
 use super::relation_store::RelationStore;
-use super::run_forks::InRunFork;
+use super::run_forks::{InRunFork, is_across_subfork, is_in_subfork};
 use super::shares::Shares;
 use crate::authorizer::KeyAuthorizer;
 
@@ -77,7 +77,9 @@ impl SharingAuthorizer {
     ) -> Result<Arc<Shares>> {
         let relation_store = RelationStore::open(settings).await?;
         let provisioned = crate::register::Register::open(settings).await?;
+        let surroundings = crate::register::Register::open(settings).await?;
         let shares = Arc::new(Shares {
+            surroundings,
             relation_store,
             personal: self.guards_personal.then(|| Personal::new(settings)),
             places,
@@ -110,6 +112,13 @@ impl SharingAuthorizer {
         Ok(has_any.then_some(shares))
     }
 
+    /// The root may contain subforks, which are hidden even from guests who are administrators.
+    fn reaches_all_below(&self, who: &Context, path: &str) -> bool {
+        let has_none = || self.shares().is_ok_and(|it| !it.places.has_run_forks());
+        (who.principal.guest().is_none() || path != "/" || has_none())
+            && self.by_key.reaches_all_below(who, path)
+    }
+
     fn shares(&self) -> Result<Arc<Shares>> {
         let shares = self.shares.get().and_then(Weak::upgrade);
         shares.ok_or_else(|| {
@@ -123,12 +132,21 @@ impl SharingAuthorizer {
 #[async_trait]
 impl Authorizer for SharingAuthorizer {
     async fn authorize(&self, who: &Context, action: Action, target: Target<'_>) -> Result<()> {
+        let stats_root = action == Action::Stat && target.path == "/";
+        if !stats_root && is_across_subfork(&who.principal, target) {
+            return Err(denied("this path is not shared with you", target).with(HIDDEN, true));
+        }
         if who.principal.rights == Rights::Admin {
             return self.by_key.judge(who, action, target.path);
         }
         let shares = self.shares()?;
         if let Some(guest) = who.principal.guest() {
-            Box::pin(shares.check_entry(who, guest, action, target)).await?;
+            let mut entry = target;
+            if is_in_subfork(&who.principal) {
+                // No role is stored in a subfork. Those on its originals are checked below.
+                entry.inodes = target.inodes.get(..1).unwrap_or_default();
+            }
+            Box::pin(shares.check_entry(who, guest, action, entry)).await?;
         }
         shares.check_system_skills(action, target.path)?;
         let fork = shares.in_run_fork(who, target.inodes).await?;
@@ -164,6 +182,9 @@ impl Authorizer for SharingAuthorizer {
 
     async fn visible(&self, who: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {
         let mut seen = self.by_key.visible(who, targets).await?;
+        for (is_seen, target) in seen.iter_mut().zip(targets) {
+            *is_seen &= !is_across_subfork(&who.principal, *target);
+        }
         let Some(shares) = self.binding(who)? else {
             return Ok(seen);
         };
@@ -206,7 +227,7 @@ impl Authorizer for SharingAuthorizer {
                 Ok(!shares.places.has_run_forks() && shares.with_access(who, is_clear)?)
             })
         });
-        by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, target.path)
+        by_role.unwrap_or(false) && self.reaches_all_below(who, target.path)
     }
 
     async fn barriers_below(&self, who: &Context, directory: Target<'_>) -> Option<Vec<u64>> {
@@ -235,7 +256,7 @@ impl Authorizer for SharingAuthorizer {
                     && shares.with_access(who, views)?)
             })
         });
-        by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, directory.path)
+        by_role.unwrap_or(false) && self.reaches_all_below(who, directory.path)
     }
 
     async fn authorize_below(
@@ -322,7 +343,7 @@ impl Authorizer for SharingAuthorizer {
     }
 
     fn guards(&self, change: &PendingChange<'_>) -> bool {
-        self.guards_personal && personal::guards(change)
+        self.guards_personal && self.shares().ok().is_none_or(|it| it.guards(change))
     }
 
     async fn admit(&self, who: &Context, changes: &[PendingChange<'_>]) -> Result<()> {
@@ -335,7 +356,7 @@ impl Authorizer for SharingAuthorizer {
     }
 
     fn delegator(&self, who: &Context) -> Option<Principal> {
-        Some(self.shares().ok()?.keys.delegation(&who.principal)?.from)
+        Some(self.shares().ok()?.delegation(&who.principal)?.from)
     }
 
     fn restricts(&self, inodes: &[u64]) -> Result<bool> {

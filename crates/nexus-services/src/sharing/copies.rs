@@ -9,10 +9,19 @@ use super::files::STOP;
 use super::relation_store::name_of;
 use super::shares::Shares;
 
-fn parse(inode: u64, text: &str) -> Result<Tuple> {
+pub(super) fn parse(inode: u64, text: &str) -> Result<Tuple> {
     match text {
         STOP => Ok(Tuple::new(Object::file(inode), STOP, Object::file(inode))),
         _ => format!("{}#{text}", Object::file(inode)).parse(),
+    }
+}
+
+pub(super) fn text_of(tuple: &Tuple) -> String {
+    match &*tuple.relation {
+        STOP => STOP.to_owned(),
+        _ => tuple
+            .to_string()
+            .split_off(tuple.object.to_string().len() + 1),
     }
 }
 
@@ -29,16 +38,10 @@ impl Shares {
             object_id: Some(&id),
             ..Filter::default()
         };
-        let text = |tuple: Tuple| match &*tuple.relation {
-            STOP => STOP.to_owned(),
-            _ => tuple
-                .to_string()
-                .split_off(tuple.object.to_string().len() + 1),
-        };
         let mut texts: Vec<_> = self
             .tuples_matching(&filter)?
             .into_iter()
-            .map(text)
+            .map(|tuple| text_of(&tuple))
             .collect();
         texts.sort();
         Ok(texts)

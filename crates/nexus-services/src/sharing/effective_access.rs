@@ -45,11 +45,13 @@ impl<'a> EffectiveAccess<'a> {
             .flat_map(|delegation| &delegation.agents);
         Self {
             roles: match guest {
+                _ if holder.rights == Rights::Admin => None,
                 Some(_) => Some(of(holder.kind, &holder.id).without_everyone()),
-                None => (holder.rights != Rights::Admin).then(|| of(holder.kind, &holder.id)),
+                None => Some(of(holder.kind, &holder.id)),
             },
             mounted: guest.map(|guest| guest.directory),
             home_groups: home_groups
+                .filter(|_| holder.rights != Rights::Admin)
                 .filter_map(|group| index.rights_of_group(&escaped(group), now))
                 .collect(),
             agents: agents

@@ -15,6 +15,7 @@ use super::names::{MEMBER, escaped, shown, subject, unescaped};
 use super::shares::Shares;
 
 pub(super) const STOP: &str = "stop";
+pub(super) const HAS_ADMIN_KEY: &str = "they have an admin key, which roles do not limit";
 
 /// These methods return `NotFound` for an unknown name, or for a path that is missing or hidden
 /// from the caller. Those that change roles return `PermissionDenied` if the caller is not an
@@ -157,12 +158,8 @@ impl Shares {
                 }
             }
         };
-        let now = self.clock.now();
-        let mut keys = known
-            .keys_of(&asked)
-            .filter(|key| key.revoked.is_none() && key.expires.is_none_or(|end| end > now));
-        if keys.any(|key| key.rights == Rights::Admin) {
-            verdict = allowed("they have an admin key, which roles do not limit");
+        if known.has_admin_key(&asked, self.clock.now()) {
+            verdict = allowed(HAS_ADMIN_KEY);
         }
         Ok(self.barred(&asked, ask.role).unwrap_or(verdict))
     }
@@ -180,7 +177,7 @@ impl Shares {
         })
     }
 
-    fn verdict(&self, place: &Place, asked: &Object, role: Role) -> Result<Verdict> {
+    pub(super) fn verdict(&self, place: &Place, asked: &Object, role: Role) -> Result<Verdict> {
         let wanted = access_of(role)?;
         let is_maker = self.owns_as_creator(place, &shown(asked))?;
         let index = self.relation_store.index()?;
@@ -210,7 +207,7 @@ impl Shares {
     }
 
     /// Explains a guest's access. Its groups at home are known only while it makes the request.
-    fn verdict_on_guest(
+    pub(super) fn verdict_on_guest(
         &self,
         who: &Context,
         place: &Place,
@@ -241,6 +238,14 @@ impl Shares {
             if rights.unless_denied(&place.inodes, Access::None).is_none() {
                 denials.push("they, or one of their groups, are denied here".to_owned());
             }
+        }
+        let is_editor = || self.verdict_on_guest(who, place, asked, (Role::Editor, brought));
+        if role == Role::Owner
+            && proofs.is_empty()
+            && self.owns_as_creator(place, &shown(asked))?
+            && is_editor()?.allowed
+        {
+            proofs.push("they created it, and nothing is restricted here".to_owned());
         }
         let allowed = denials.is_empty() && !proofs.is_empty();
         let mut reasons = if denials.is_empty() { proofs } else { denials };
@@ -449,7 +454,7 @@ fn sentence(place: &Place, tuple: &Tuple) -> String {
     }
 }
 
-fn allowed(reason: &str) -> Verdict {
+pub(super) fn allowed(reason: &str) -> Verdict {
     Verdict {
         allowed: true,
         reasons: vec![reason.to_owned()],

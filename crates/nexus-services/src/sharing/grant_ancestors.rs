@@ -66,18 +66,22 @@ impl Shares {
     ) -> Result<HashSet<u64>> {
         let below = self.grants_below(who).await?;
         let mut ancestors = HashSet::new();
+        let mut mounted = who.principal.guest().map(|guest| guest.directory);
+        // A subfork stands for the whole zone.
+        let subfork = mounted.take_if(|_| super::run_forks::is_in_subfork(&who.principal));
         for directory in inodes {
             for granted in below.get(directory).into_iter().flatten() {
                 if ancestors.contains(directory) {
                     break;
                 }
-                if let Some((_, mut way)) = self.places.way_to(*granted).await?
-                    && self.with_access(who, |effective| effective.access(&way) >= Access::View)?
+                if let Some((_, mut way)) = self.way_to_grant(*granted).await?
+                    && self.with_access(who, |effective| {
+                        effective.access(&[subfork.as_slice(), &way].concat()) >= Access::View
+                    })?
                     && self.run_forks_on(&way).await?.is_none()
                 {
                     way.pop();
                     // What is above the mounted directory stays hidden from a guest.
-                    let mounted = who.principal.guest().map(|guest| guest.directory);
                     let is_above = |inode: &u64| mounted.is_some_and(|top| top != *inode);
                     ancestors.extend(way.into_iter().skip_while(is_above));
                 }
@@ -107,7 +111,7 @@ impl Shares {
         }
         let mut below = Below::new();
         for granted in self.with_access(who, |effective| Vec::from_iter(effective.granted()))? {
-            let (_, mut way) = self.places.way_to(granted).await?.unwrap_or_default();
+            let (_, mut way) = self.way_to_grant(granted).await?.unwrap_or_default();
             way.pop();
             for directory in way {
                 below.entry(directory).or_default().push(granted);

@@ -60,8 +60,7 @@ impl Shares {
         if guest::split(&subject.id).is_none() {
             groups.push(guest::EVERYONE.to_owned());
         }
-        let mut keys = known.keys_of(&subject).filter(|key| key.revoked.is_none());
-        if keys.any(|key| key.rights == Rights::Admin && key.expires.is_none_or(|end| end > now)) {
+        if known.has_admin_key(&subject, now) {
             groups.push(guest::ADMINS.to_owned());
         }
         Ok(groups.iter().map(|id| format!("group:{id}")).collect())
@@ -202,6 +201,9 @@ impl Shares {
         })?;
         let directory = [guest.directory];
         if has_role
+            || self
+                .group_that_enters()
+                .is_some_and(|id| guest.groups.contains(&id))
             || self
                 .grant_ancestors_among(who, &directory)
                 .await?

@@ -3,9 +3,9 @@
 
 use std::borrow::Cow;
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Result, Timestamp};
 use nexus_relations::{EVERYONE, Filter, Object, Paging, Subject};
-use nexus_service_api::{KeyInfo, KeyService, PrincipalKind, guest};
+use nexus_service_api::{KeyInfo, KeyService, PrincipalKind, Rights, guest};
 
 use super::relation_store::RelationStore;
 use crate::profile::Profile;
@@ -136,6 +136,11 @@ impl SubjectResolver<'_> {
             };
             key.kind.as_str() == bearer.kind && escaped(id) == bearer.id
         })
+    }
+
+    pub(super) fn has_admin_key(&self, bearer: &Object, now: Timestamp) -> bool {
+        let mut keys = self.keys_of(bearer).filter(|key| key.revoked.is_none());
+        keys.any(|key| key.rights == Rights::Admin && key.expires.is_none_or(|end| end > now))
     }
 
     pub(super) fn has(&self, object: &Object) -> Result<bool> {

@@ -1,13 +1,8 @@
-//! Warnings that a move, a copy, a fork, a hard link or a public link makes files readable by more people.
+//! Warnings that a move, a copy, a fork or a hard link makes files readable by more people.
 
-use std::collections::BTreeSet;
-
-use nexus_api::{Role, Sharing};
 use nexus_kernel::Result;
-use nexus_relations::Access;
-use nexus_service_api::{Context, Place, Target};
+use nexus_service_api::Target;
 
-use super::names::ALL;
 use super::shares::Shares;
 
 /// The maximum number of directories that one response warns about by name.
@@ -45,7 +40,7 @@ impl Shares {
                 .unwrap_or_default();
             let new_path = format!("{}{}", to.path, below.trim_end_matches('/'));
             let before = self.sharing_with_links(&path, &inodes)?;
-            let new = gained(&before, &self.sharing_with_links(&new_path, to.inodes)?);
+            let new = before.new_readers(&self.sharing_with_links(&new_path, to.inodes)?);
             if !new.is_empty() {
                 let new = Vec::from_iter(new).join(", ");
                 warnings.push(format!(
@@ -55,54 +50,6 @@ impl Shares {
         }
         Ok(shortened(warnings))
     }
-
-    /// Returns warnings about the restricted directories that a public link to `place` exposes.
-    pub(crate) async fn shown_by_link(&self, who: &Context, place: &Place) -> Result<Vec<String>> {
-        let mut shown = vec![(place.path.clone(), place.inodes.clone())];
-        if place.is_directory {
-            let below = self
-                .barriers_below(&place.inodes, self.all_barriers()?)
-                .await?;
-            shown.extend(below.into_iter().filter(|(path, _)| *path != place.path));
-        }
-        let mut warnings = Vec::new();
-        for (path, inodes) in shown {
-            if self
-                .sharing_with_links(&path, &inodes)?
-                .restricted_at
-                .is_some()
-                && self.with_access(who, |effective| effective.access(&inodes) >= Access::View)?
-            {
-                warnings.push(format!(
-                    "{path} is restricted, but can now be read by anyone who has the \
-                     link; use `nexus links revoke` to end this"
-                ));
-            }
-        }
-        Ok(shortened(warnings))
-    }
-}
-
-/// Returns the subjects that can read `after` but could not read `before`.
-fn gained(before: &Sharing, after: &Sharing) -> BTreeSet<String> {
-    let named = |sharing: &Sharing, denied: bool| -> BTreeSet<String> {
-        let grants = sharing.grants.iter();
-        let grants = grants.filter(|grant| (grant.role == Role::Denied) == denied);
-        grants.map(|grant| grant.subject.clone()).collect()
-    };
-    let is_open =
-        |sharing: &Sharing| sharing.restricted_at.is_none() || named(sharing, false).contains(ALL);
-    let mut new = &(&named(after, false) - &named(before, false)) - &named(after, true);
-    let no_longer_denied = &named(before, true) - &named(after, true);
-    if is_open(before) || is_open(after) {
-        new.retain(|name| name.starts_with("link:"));
-    }
-    match (is_open(before), is_open(after)) {
-        (false, true) => _ = new.insert("everyone with a key".into()),
-        (true, true) => new.extend(no_longer_denied),
-        (_, false) => new.extend(&no_longer_denied & &named(after, false)),
-    }
-    new
 }
 
 fn shortened(mut warnings: Vec<String>) -> Vec<String> {

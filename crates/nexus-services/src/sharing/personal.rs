@@ -6,7 +6,10 @@
 //! administrator can create it. Its restriction and its owner's role are committed before the
 //! directory itself, so it is never open to others. After that, ordinary roles apply. Existing
 //! directories are not changed.
+//!
+//! In a subzone, these rules apply to the paths and ids of the whole tree.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use nexus_api::Role;
@@ -15,12 +18,12 @@ use nexus_kernel::{Error, Kind, Result};
 use nexus_relations::{self as relations, Access, Change, Object, Tuple};
 use nexus_service_api::{
     Action, Context, Effect, PendingChange, Principal, PrincipalKind, Rights, Service, ServiceRows,
-    Settings, Target,
+    Settings, Target, guest,
 };
 
 use super::effective_access::CLOSED;
 use super::files::STOP;
-use super::names::{escaped, subject};
+use super::names::{GROUP, escaped, subject};
 use super::shares::Shares;
 
 const ROOT_NAMES: [&str; 2] = ["memories", "trajectories"];
@@ -53,14 +56,6 @@ impl Personal {
         Self {
             registered: settings.rows(REGISTERED),
         }
-    }
-
-    async fn is_root(&self, path: &str) -> Result<bool> {
-        Ok(match &self.registered {
-            _ if has_root_name(path) => true,
-            Some(rows) if is_row_name(path) => rows.get(path).await?.is_some(),
-            _ => false,
-        })
     }
 }
 
@@ -135,7 +130,7 @@ impl<'p> Directory<'p> {
 
 /// Returns whether [`Shares::admit`] must check a change. This is called for every change, so it
 /// looks only at names.
-pub(super) fn guards(change: &PendingChange<'_>) -> bool {
+fn guards(change: &PendingChange<'_>) -> bool {
     let path = change.path;
     match change.effect {
         Effect::MovesDirectory(_) | Effect::CopiesDirectory(_) => true,
@@ -166,10 +161,45 @@ fn not_replaceable(path: &str) -> Error {
 }
 
 impl Shares {
+    /// Applies [`guards`] to the path that a change has in the tree.
+    pub(super) fn guards(&self, change: &PendingChange<'_>) -> bool {
+        let path = self.in_tree(change.path);
+        guards(&PendingChange {
+            path: &path,
+            ..*change
+        })
+    }
+
+    /// Returns the group of the tree's users, if they can all create their personal directory in this
+    /// subzone. They must then be able to enter it without a role.
+    pub(super) fn group_that_enters(&self) -> Option<String> {
+        let placement = self.placement();
+        (self.personal.is_some() && is_top_parent(&placement.path))
+            .then(|| placement.id_in_zone(guest::EVERYONE))
+    }
+
+    fn in_tree<'p>(&self, path: &'p str) -> Cow<'p, str> {
+        self.surroundings()
+            .map_or(Cow::Borrowed(path), |it| it.placement.in_tree(path))
+    }
+
+    async fn is_root(&self, personal: &Personal, path: &str) -> Result<bool> {
+        let is_inherited = self
+            .surroundings()
+            .is_some_and(|it| it.registered.iter().any(|root| root == path));
+        Ok(
+            match (&personal.registered, self.placement().in_zone(path)) {
+                _ if is_inherited || has_root_name(path) => true,
+                (Some(rows), Some(name)) if is_row_name(name) => rows.get(name).await?.is_some(),
+                _ => false,
+            },
+        )
+    }
+
     /// Refuses a change to the system skills. Called only for callers that are not administrators.
     pub(super) fn check_system_skills(&self, action: Action, path: &str) -> Result<()> {
         let changes = !matches!(action, Action::Stat | Action::Read);
-        match changes && self.personal.is_some() && is_system_skill(path) {
+        match changes && self.personal.is_some() && is_system_skill(&self.in_tree(path)) {
             true => Err(only_administrators(path)),
             false => Ok(()),
         }
@@ -177,6 +207,7 @@ impl Shares {
 
     /// Returns whether a directory has no owner unless an administrator assigns one.
     pub(super) fn is_common(&self, path: &str) -> bool {
+        let path = &*self.in_tree(path);
         self.personal.is_some()
             && (is_fixed(path)
                 || COMMON.contains(&path)
@@ -192,7 +223,7 @@ impl Shares {
         action: Action,
         target: Target<'_>,
     ) -> Result<bool> {
-        if self.personal.is_none() || who.principal.guest().is_some() {
+        if self.personal.is_none() || who.principal.has_crossed_border() {
             return Ok(false);
         }
         if matches!(action, Action::Create | Action::Write)
@@ -204,13 +235,15 @@ impl Shares {
     }
 
     async fn creates_own(&self, who: &Context, action: Action, target: Target<'_>) -> Result<bool> {
-        if is_top_parent(target.path) {
+        let path = who.principal.placement().in_tree(target.path);
+        if is_top_parent(&path) {
             let is_missing = target.inodes.len() <= target.path.matches('/').count();
             return Ok(action == Action::Create && is_missing);
         }
-        let own = Directory::around(target.path)
+        let above = who.principal.placement().path.matches('/').count();
+        let own = Directory::around(&path)
             .filter(|(directory, _)| is_top_root(directory.root) && self.is_own(who, directory));
-        match own.map(|(_, depth)| target.inodes.get(depth)) {
+        match own.map(|(_, depth)| target.inodes.get(depth.saturating_sub(above))) {
             None => Ok(false),
             Some(None) => Ok(true),
             // An earlier step of the same commit may have created it.
@@ -226,16 +259,20 @@ impl Shares {
         action: Action,
         target: Target<'_>,
     ) -> Result<bool> {
-        let is_listed = action == Action::Stat && is_top_parent(target.path);
-        let around = Directory::around(target.path);
-        let is_exempt = self.personal.is_none() || who.principal.guest().is_some();
+        let placement = who.principal.placement();
+        let path = placement.in_tree(target.path);
+        let is_listed = action == Action::Stat && is_top_parent(&path);
+        let around = Directory::around(&path);
+        let is_exempt = self.personal.is_none() || who.principal.has_crossed_border();
         if is_exempt || !is_listed && around.is_none() {
             return Ok(false);
         }
-        let Some(user) = self.user_of(&self.holder(who)) else {
+        let is_agent = self.holder(who).kind == PrincipalKind::Agent;
+        let Some(user) = self.user_behind(who).filter(|_| is_agent) else {
             return Ok(false);
         };
-        let is_users = around.is_some_and(|(it, _)| it.is_of(PrincipalKind::User, &user));
+        let is_users = around
+            .is_some_and(|(it, _)| it.is_of(PrincipalKind::User, placement.id_in_tree(&user)));
         let needed = match action {
             Action::Stat | Action::Read => Access::View,
             _ => Access::Edit,
@@ -252,29 +289,47 @@ impl Shares {
     /// Returns the principal whose roles apply to the caller: its delegator, or else the caller
     /// itself.
     fn holder(&self, who: &Context) -> Principal {
-        let delegation = self.keys.delegation(&who.principal);
+        let delegation = self.delegation(&who.principal);
         delegation.map_or_else(|| (*who.principal).clone(), |chain| chain.from)
     }
 
-    fn user_of(&self, holder: &Principal) -> Option<String> {
-        (holder.kind == PrincipalKind::Agent).then(|| self.keys.user_of_agent(&holder.id))?
+    /// Returns the user who is calling, or for whom the calling agent acts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn user_behind(&self, who: &Context) -> Option<String> {
+        let holder = self.holder(who);
+        match (holder.kind, who.principal.guest_home()) {
+            (PrincipalKind::User, _) => Some(holder.id),
+            (_, Some(home)) => home.user.clone(),
+            (PrincipalKind::Agent, None) => self.keys.user_of_agent(&holder.id),
+            _ => None,
+        }
     }
 
     fn is_own(&self, who: &Context, directory: &Directory<'_>) -> bool {
-        let holder = self.holder(who);
-        directory.is_of(holder.kind, &holder.id)
-            || (self.user_of(&holder)).is_some_and(|id| directory.is_of(PrincipalKind::User, &id))
+        let (holder, placement) = (self.holder(who), who.principal.placement());
+        let is_users = |id: String| directory.is_of(PrincipalKind::User, placement.id_in_tree(&id));
+        directory.is_of(holder.kind, placement.id_in_tree(&holder.id))
+            || self.user_behind(who).is_some_and(is_users)
     }
 
     fn is_denied(&self, who: &Context, inodes: &[u64]) -> Result<bool> {
         if inodes.last() == Some(&CLOSED) {
             return Ok(true);
         }
-        let (holder, delegation) = (self.holder(who), self.keys.delegation(&who.principal));
+        let (holder, delegation) = (self.holder(who), self.delegation(&who.principal));
         let agents = delegation.into_iter().flat_map(|chain| chain.agents);
         let mut all =
             (agents.map(|id| (PrincipalKind::Agent, id))).chain([(holder.kind, holder.id)]);
         let (index, now) = (self.relation_store.index()?, self.clock.now());
+        if let Some(guest) = who.principal.guest() {
+            let groups = Vec::from_iter(guest.groups.iter().map(|id| subject(GROUP, id)));
+            let denies =
+                |it: &Tuple| it.relation == Role::Denied.as_str() && groups.contains(&it.subject);
+            if index.grants(inodes, now).iter().any(denies) {
+                return Ok(true);
+            }
+        }
         Ok(all.any(|(kind, id)| {
             let id = escaped(&id);
             let principal = match kind {
@@ -293,11 +348,35 @@ impl Shares {
             return Ok(());
         };
         let (is_admin, mut tuples) = (who.principal.rights == Rights::Admin, Vec::new());
-        let changes_groups = changes.iter().any(|it| above_group(it.path).is_some());
+        let changes_groups = changes
+            .iter()
+            .any(|it| above_group(&self.in_tree(it.path)).is_some());
         for change in changes {
+            let (shown, path) = (change.path, self.in_tree(change.path));
+            let origin;
+            let effect = match change.effect {
+                Effect::MovesDirectory(from) => {
+                    origin = self.in_tree(from);
+                    Effect::MovesDirectory(&origin)
+                }
+                Effect::CopiesDirectory(from) => {
+                    origin = self.in_tree(from);
+                    Effect::CopiesDirectory(&origin)
+                }
+                effect => effect,
+            };
+            let change = &PendingChange {
+                path: &path,
+                effect,
+                ..*change
+            };
             if !is_admin {
-                self.check_top(change).await?;
-                self.check_nested(personal, change, changes_groups).await?;
+                self.check_top(change)
+                    .await
+                    .map_err(|error| self.with_own_path(error))?;
+                self.check_nested(personal, change, changes_groups)
+                    .await
+                    .map_err(|error| self.with_own_path(error))?;
             }
             let Some(directory) = self.arriving(personal, who, change).await? else {
                 continue;
@@ -307,12 +386,15 @@ impl Shares {
                 return Err(Error::denied(
                     "this path is reserved for a personal directory, which only its owner or an administrator can create; choose another path",
                 )
-                .with("path", change.path.escape_debug())
+                .with("path", shown.escape_debug())
                 .with("owner", format!("{}:{}", directory.kind.as_str(), directory.id.escape_debug())));
             }
             // A restored directory keeps its previous roles.
             if is_directory && change.effect != Effect::RestoresDirectory {
-                tuples.extend(self.roles_for(&directory, change.inode).map(Change::Write));
+                tuples.extend(
+                    self.roles_for(who, &directory, change.inode)
+                        .map(Change::Write),
+                );
             }
         }
         if !tuples.is_empty() {
@@ -320,6 +402,18 @@ impl Shares {
             lock.change(tuples).await?;
         }
         Ok(())
+    }
+
+    /// Converts the path in an error from the tree to this zone.
+    fn with_own_path(&self, mut error: Error) -> Error {
+        for (name, value) in error.context_mut() {
+            if name == "path"
+                && let Some(path) = self.placement().in_zone(value)
+            {
+                *value = path.to_owned();
+            }
+        }
+        error
     }
 
     /// Returns the personal directory whose path a change would occupy, if any.
@@ -333,13 +427,15 @@ impl Shares {
         let Some(directory) = Directory::at(change.path).filter(|_| arrives) else {
             return Ok(None);
         };
-        if !personal.is_root(directory.root).await? {
+        if !self.is_root(personal, directory.root).await? {
             return Ok(None);
         }
         // Below the top level, a source tree may contain such names by chance, so only existing
-        // principals count there.
+        // principals count there. Those of other zones are assumed to exist.
+        let is_foreign = guest::split(&self.placement().id_in_zone(&directory.id)).is_some();
         let name = format!("{}:{}", directory.kind.as_str(), directory.id);
         let counts = is_top_root(directory.root)
+            || is_foreign && change.effect != Effect::PutsFile
             || self.is_own(who, &directory)
             || self.known().await?.one(&name).is_ok();
         Ok(counts.then_some(directory))
@@ -347,10 +443,21 @@ impl Shares {
 
     /// Returns the initial roles of a personal directory. A user owns their directory. An agent is
     /// an editor of its directory, and the user who registered the agent owns it.
-    fn roles_for(&self, directory: &Directory<'_>, inode: u64) -> impl Iterator<Item = Tuple> {
+    fn roles_for(
+        &self,
+        who: &Context,
+        directory: &Directory<'_>,
+        inode: u64,
+    ) -> impl Iterator<Item = Tuple> {
+        let is_own = self.is_own(who, directory);
+        let id = match is_own {
+            true => who.principal.placement().id_in_zone(&directory.id),
+            false => self.placement().id_in_zone(&directory.id),
+        };
         let (user, agent) = match directory.kind {
-            PrincipalKind::Agent => (self.keys.user_of_agent(&directory.id), Some(&directory.id)),
-            _ => (Some(directory.id.clone()), None),
+            PrincipalKind::Agent if is_own => (self.user_behind(who), Some(&id)),
+            PrincipalKind::Agent => (self.keys.user_of_agent(&id), Some(&id)),
+            _ => (Some(id.clone()), None),
         };
         let grant = |role: Role, kind: PrincipalKind, id: &str| {
             Tuple::new(
@@ -400,8 +507,8 @@ impl Shares {
             _ => return Ok(()),
         };
         let brings_any = match (above_group(change.path), from) {
-            (Some(root), _) => personal.is_root(root).await?,
-            (None, Some(from)) if personal.is_root(change.path).await? => {
+            (Some(root), _) => self.is_root(personal, root).await?,
+            (None, Some(from)) if self.is_root(personal, change.path).await? => {
                 changes_groups
                     || self.exists(&format!("{from}/{USERS}")).await?
                     || self.exists(&format!("{from}/{AGENTS}")).await?
@@ -415,6 +522,9 @@ impl Shares {
     }
 
     async fn exists(&self, path: &str) -> Result<bool> {
+        let Some(path) = self.placement().in_zone(path) else {
+            return Ok(true);
+        };
         match self
             .places
             .find(&Context::system(), Action::Stat, path)

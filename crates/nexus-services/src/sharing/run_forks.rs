@@ -5,14 +5,43 @@
 //! who has on each file the roles that they currently have on its original. Both rules follow from
 //! the fork's own record, so they apply from its first commit, in history, and to forks created by
 //! earlier releases.
+//!
+//! A subfork is a run fork that the system makes of a subzone, for a fork in its parent. It is open to
+//! the guests who come through that fork, and hidden from all other guests, including administrators.
 
+use nexus_api::run_forks::{SUBFORK, subfork_of};
 use nexus_api::{Grant, Role, Sharing};
 use nexus_kernel::{Error, Result};
 use nexus_relations::Access;
-use nexus_service_api::{Action, Context, Place, Rights, RunForkPath, Target};
+use nexus_service_api::guest::PEER;
+use nexus_service_api::{Action, Context, Place, Principal, Rights, RunForkPath, Target};
 
 use super::effective_access::{CLOSED, EffectiveAccess};
 use super::shares::Shares;
+
+/// Returns the ids of the subforks that a guest was admitted to. Its key id begins with the id of its
+/// reference: that of a subfork or, for a merge, those of both sides with `+` between them.
+fn admitted_to(who: &Principal) -> Option<&str> {
+    let key = who.key_id.as_deref().filter(|it| it.starts_with(SUBFORK))?;
+    let is_local = !who.guest()?.from.starts_with(PEER);
+    key.split(':').next().filter(|_| is_local)
+}
+
+/// Returns whether a guest came through the mount of a subfork.
+pub(super) fn is_in_subfork(who: &Principal) -> bool {
+    admitted_to(who).is_some_and(|ids| !ids.contains('+'))
+}
+
+/// Returns whether a target is in a subfork that the guest did not enter, or outside the one that it did.
+pub(super) fn is_across_subfork(who: &Principal, target: Target<'_>) -> bool {
+    if who.guest().is_none() || !target.path.starts_with('/') {
+        return false;
+    }
+    match subfork_of(target.path) {
+        Some(id) => !admitted_to(who).is_some_and(|ids| ids.contains(id)),
+        None => is_in_subfork(who) && !(target.path == "/" && target.inodes.is_empty()),
+    }
+}
 
 /// A path inside a run fork, translated for checking one caller's roles.
 pub(super) struct InRunFork {
@@ -73,14 +102,22 @@ impl Shares {
         let Some(RunForkPath { originals, forks }) = self.run_forks_on(inodes).await? else {
             return Ok(None);
         };
-        let delegation = self.keys.delegation(&who.principal);
+        let delegation = self.delegation(&who.principal);
         let holder = delegation.map_or_else(|| who.principal.actor(), |chain| chain.from.actor());
         let mut fork = InRunFork {
             inodes: originals,
             top: 0,
         };
+        let system = admitted_to(&who.principal).map(|_| Principal::system().actor());
+        // A guest has roles only below its mounted directory. The root follows, as the subfork's original.
+        if is_in_subfork(&who.principal) && inodes.len() > 1 {
+            fork.inodes[0] = inodes[1];
+        }
         for (top, maker) in forks {
             fork.top = top;
+            if system.as_ref() == Some(&maker) {
+                continue;
+            }
             if who.principal.rights != Rights::Admin && self.behind(&maker) != holder {
                 fork.inodes[top..].fill(CLOSED);
             }

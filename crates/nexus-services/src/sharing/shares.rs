@@ -3,10 +3,12 @@
 use std::sync::{Arc, OnceLock};
 
 use nexus_api::Grant;
+use nexus_api::personal::Placement;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_relations::{Files, Object};
-use nexus_service_api::{Clock, Context, KeyService, Places, PrincipalKind, Rights};
+use nexus_service_api::{Clock, Context, KeyService, Places, PrincipalKind, Rights, Service};
+use serde::{Deserialize, Serialize};
 
 use super::effective_access::EffectiveAccess;
 use super::grant_ancestors::GrantAncestors;
@@ -15,7 +17,7 @@ use super::personal::Personal;
 use super::relation_store::RelationStore;
 use crate::authorizer::{KeyAuthorizer, administer};
 use crate::profile::Profile;
-use crate::register::Register;
+use crate::register::{Register, Registered};
 
 /// The roles, groups and relationships of a zone.
 /// [`SharingAuthorizer::open`](super::SharingAuthorizer::open) creates it.
@@ -28,6 +30,7 @@ pub struct Shares {
     pub(super) relation_store: Arc<RelationStore>,
     /// `None` if personal directories are not private.
     pub(super) personal: Option<Personal>,
+    pub(super) surroundings: Register<Surroundings>,
     pub(super) places: Arc<dyn Places>,
     pub(super) keys: Arc<dyn KeyService>,
     pub(super) clock: Arc<dyn Clock>,
@@ -36,6 +39,25 @@ pub struct Shares {
     /// The groups of an external directory, which exist even without members.
     pub(crate) provisioned: Register<Profile>,
     pub(crate) links: OnceLock<LinksTo>,
+}
+
+/// The tree around a subzone. `nexus-knowledge` reads this row too.
+#[doc(hidden)]
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub struct Surroundings {
+    /// Where the subzone is.
+    pub placement: Placement,
+    /// The memory directories in or around it that are registered in the zones above.
+    pub registered: Vec<String>,
+}
+
+impl Registered for Surroundings {
+    const SERVICE: Service = Service {
+        name: "placement",
+        secret: false,
+    };
+    const NOUN: &'static str = "placement";
+    const BYTES_MAX: usize = 512 << 10;
 }
 
 /// Finds the public links that expose a path, as viewer grants.

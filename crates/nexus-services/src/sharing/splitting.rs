@@ -14,7 +14,7 @@ use super::relation_store::name_of;
 use super::shares::Shares;
 
 /// The inode of a zone's root directory.
-const ROOT: u64 = 1;
+pub(super) const ROOT: u64 = 1;
 
 /// The roles of a zone, read for the split of one directory.
 pub struct SplitRoles {
@@ -113,6 +113,7 @@ impl Shares {
         point: u64,
         roles: &SplitRoles,
         copies: &HashMap<u64, u64>,
+        is_subzone: bool,
     ) -> Result<()> {
         let own = roles
             .all
@@ -122,11 +123,17 @@ impl Shares {
             STOP => moved(tuple, point, Object::file(point).into()),
             _ => moved(tuple, point, tuple.subject.clone()),
         });
+        // A subzone would inherit a role on the mount point itself.
+        let holder = if is_subzone {
+            super::subzones::inside(point)
+        } else {
+            point
+        };
         let is_grant = |tuple: &&Tuple| ![STOP, Role::Denied.as_str()].contains(&&*tuple.relation);
         let deeper = roles.below(copies).map(|(_, tuple)| tuple).filter(is_grant);
         let deeper = deeper.map(|tuple| Tuple {
             relation: Role::Viewer.as_str().to_owned(),
-            ..moved(tuple, point, tuple.subject.clone())
+            ..moved(tuple, holder, tuple.subject.clone())
         });
         self.write_all(own.chain(deeper).collect()).await
     }
@@ -141,17 +148,20 @@ impl Shares {
         self.write_all(vec![stop]).await
     }
 
-    /// Writes relationships. Of several that differ only in their expiry, the latest one counts.
-    async fn write_all(&self, mut tuples: Vec<Tuple>) -> Result<()> {
-        tuples.sort_by_key(|tuple| (tuple.expires.is_none(), tuple.expires));
-        let by_name = tuples.into_iter().map(|tuple| (name_of(&tuple), tuple));
-        let distinct = BTreeMap::from_iter(by_name).into_values();
-        let changes = distinct.map(Change::Write).collect();
+    async fn write_all(&self, tuples: Vec<Tuple>) -> Result<()> {
+        let changes = distinct(tuples).map(Change::Write).collect();
         self.change_all(&Context::system(), changes).await
     }
 }
 
-fn moved(tuple: &Tuple, inode: u64, subject: Subject) -> Tuple {
+/// Of several relationships that differ only in their expiry, keeps the latest.
+pub(super) fn distinct(mut tuples: Vec<Tuple>) -> impl Iterator<Item = Tuple> {
+    tuples.sort_by_key(|tuple| (tuple.expires.is_none(), tuple.expires));
+    let by_name = tuples.into_iter().map(|tuple| (name_of(&tuple), tuple));
+    BTreeMap::from_iter(by_name).into_values()
+}
+
+pub(super) fn moved(tuple: &Tuple, inode: u64, subject: Subject) -> Tuple {
     Tuple {
         object: Object::file(inode),
         subject,

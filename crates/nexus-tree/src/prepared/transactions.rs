@@ -103,6 +103,11 @@ impl Transactions {
         Ok(names)
     }
 
+    /// Waits until the zone holds no part, and lets it prepare none until the result is dropped.
+    pub async fn hold_back(&self) -> Result<Arc<tokio::sync::OwnedMutexGuard<()>>> {
+        self.0.prepared.turn().await
+    }
+
     /// Makes the ends of earlier parts durable.
     pub async fn sync(&self) -> Result<()> {
         self.0.metastore.sync().await.map(drop)

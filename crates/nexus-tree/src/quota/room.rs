@@ -56,6 +56,7 @@ impl Tree {
         self.quotas.storage.is_on()
             || self.meter.as_deref().is_some_and(Meter::has_limits)
             || !self.quotas.directories.marks().is_empty()
+            || !self.quotas_above().is_empty()
     }
 
     /// Returns the limits of the whole zone on live bytes and on storage.
@@ -100,8 +101,9 @@ impl Tree {
             Some(file) if !view.is_shown(ino, file.revision).await? => Some(&file.record),
             _ => None,
         };
+        let own = chain.into_iter().flat_map(|dir| self.quotas_of(dir));
         Ok(Room {
-            quotas: Vec::from_iter(chain.into_iter().flat_map(|dir| self.quotas_of(dir))),
+            quotas: own.chain(self.quotas_above()).collect(),
             size: file.as_ref().map_or(0, |file| file.record.size),
             // An inherited or external file begins to count with its first change.
             counted: Load::of(counted),

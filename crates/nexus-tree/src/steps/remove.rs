@@ -120,7 +120,8 @@ pub async fn stays_empty(tx: &mut Tx<'_>, dir: u64) -> Result<bool> {
 #[nexus_macros::declare_send]
 pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
     let (gone, made): (Vec<_>, Vec<_>) = tx.pending_names(dir).partition(|(_, exists)| !exists);
-    if !made.is_empty() {
+    // The files below a mount point of a fork are deleted with it.
+    if !made.is_empty() || is_forked(dir) && tx.tree().mounts.contains(dir) {
         return Ok(false);
     }
     let view = tx.view();

@@ -43,6 +43,19 @@ impl Tx<'_> {
 
     /// Works like [`commit`](Self::commit). With a preparation, the transaction is only stored.
     pub(crate) async fn commit_or_prepare(
+        self,
+        durability: Durability,
+        preparation: Option<&Preparation<'_>>,
+    ) -> Result<Option<Committed>> {
+        let caller = self.caller;
+        match self.try_commit(durability, preparation).await {
+            // The transaction holds nothing any more, so the broker can commit.
+            Err(error) => caller.tree.make_room_after(error).await.map(|()| None),
+            committed => committed,
+        }
+    }
+
+    async fn try_commit(
         mut self,
         durability: Durability,
         preparation: Option<&Preparation<'_>>,

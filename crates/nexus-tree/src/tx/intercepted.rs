@@ -8,7 +8,7 @@ use nexus_kernel::{Durability, Error, Result};
 
 use super::Tx;
 use crate::intercept::{Intent, Interceptor};
-use crate::log::ChangeKind;
+use crate::log::{ChangeKind, Record};
 use crate::path;
 use crate::records::{ChangeRecord, place};
 use crate::types::objects::{DESCRIPTION_KEY, carry_description};
@@ -22,6 +22,9 @@ impl Tx<'_> {
         durability: Durability,
     ) -> Result<Vec<Intent>> {
         let mut intents = Vec::new();
+        if matches!(self.operation, Some((Record::SPLIT, _))) {
+            return Ok(intents);
+        }
         // The set of logged inodes is built only if a file is replaced.
         let mut on_record = None;
         for at in 0..self.changes.len() {

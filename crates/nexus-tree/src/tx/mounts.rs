@@ -5,6 +5,7 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::PrincipalKind;
 
 use super::Tx;
+use crate::forks::is_forked;
 use crate::records::MOUNT;
 use crate::resolve::{End, ResolvedPath};
 
@@ -32,6 +33,21 @@ impl Tx<'_> {
         self.ignores_pause = true;
     }
 
+    /// Returns whether a mount point belongs to a fork. Refuses to remove it from a fork that stays,
+    /// because no merge could apply that.
+    async fn goes_with_its_fork(&self, chain: &[u64], removed: &[u64]) -> Result<bool> {
+        let point = chain.last().copied().unwrap_or_default();
+        let root = self.view.part(point).await?.map(|part| part.root());
+        let mut staying = chain.iter().take_while(|ino| !removed.contains(ino));
+        if staying.any(|ino| Some(*ino) == root) {
+            return Err(Error::conflict(
+                "a fork cannot remove a directory that was split off as a zone; remove the files \
+                 in it, or the whole fork",
+            ));
+        }
+        Ok(is_forked(point))
+    }
+
     /// Removing a mount point unmounts it, which only an administrator may do, and only on purpose.
     /// Returns whether the transaction removes one.
     pub(super) async fn check_unmounts(&self) -> Result<bool> {
@@ -46,14 +62,25 @@ impl Tx<'_> {
             .map(|old| old.ino)
             .filter(|ino| !stays(*ino))
             .collect();
-        if removed.is_empty() || self.view.mounts_in(&removed).await?.is_empty() {
+        if removed.is_empty() {
+            return Ok(false);
+        }
+        let mounts = self.view.mounts_in(&removed).await?;
+        if mounts.is_empty() {
             return Ok(false);
         }
         if self.operation.is_some() {
             return Err(Error::conflict(
                 "this would remove a mount of another zone; unmount it first with `nexus zones \
-                 unmount`, or limit the request to other paths",
+                 unmount` (or remove its fork with `nexus rm -r`), or limit the request to other paths",
             ));
+        }
+        let mut are_of_forks = true;
+        for (_, chain) in &mounts {
+            are_of_forks &= self.goes_with_its_fork(chain, &removed).await?;
+        }
+        if are_of_forks {
+            return Ok(true);
         }
         let is_agent = self.caller.context.principal.kind == PrincipalKind::Agent;
         if is_agent || self.caller.administer().await.is_err() {

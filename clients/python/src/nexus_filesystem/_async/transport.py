@@ -2,16 +2,18 @@
 
 import io
 import uuid
+import warnings
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 from typing import Any
+from urllib.parse import unquote
 
 import httpcore2
 
 from .. import _async_io
 from .._config import Config
 from .._request import NETWORK_ERRORS, PIECE_BYTES, Attempts, Request, network_error, response_error
-from ..errors import InvalidArgumentError, UnavailableError
+from ..errors import InvalidArgumentError, LeftOutWarning, UnavailableError
 
 _CONNECTIONS_MAX = 32
 _CONNECT_SECONDS = 5
@@ -53,6 +55,8 @@ class AsyncResponse:
         self._pieces = response.aiter_stream()
         self.status = response.status
         self.headers = {name.decode().lower(): value.decode("latin-1") for name, value in response.headers}
+        if left_out := self.headers.get("x-nexus-left-out"):
+            warnings.warn(LeftOutWarning([unquote(path) for path in left_out.split(",")]), stacklevel=2)
 
     @property
     def content(self) -> bytes:

@@ -27,7 +27,8 @@ class Operations:
     def review_session(self, *, actor: str | None = None, from_: int | None = None, path_prefix: PathArg | None = None,
             session: str | None = None, to: int | None = None) -> m.SessionReview:
         """List the files that a session changed, with the net effect on each. Give either `session`, or `actor` with
-        `from` and `to`. The request fails with `not_found` if you may see no such change."""
+        `from` and `to`. The request fails with `not_found` if you may see no such change. A session's work in subzones
+        is included. Revisions select work in the zone that `path_prefix` leads to."""
 
     @operation("GET", "agents")
     def list_agents(self) -> list[m.Agent]:
@@ -196,7 +197,7 @@ class Operations:
     def list_deleted(self, path: PathArg, *, cursor: str | None = None, limit: int | None = None) -> m.DeletionPage:
         """List what was deleted at or below a path and is still missing, newest first. A directory that was deleted
         with its contents is one entry. Temporary files, and files that an editor replaced, are left out. The list
-        covers the zone that the path leads to."""
+        covers the zone that the path leads to, and its subzones."""
 
     @operation("GET", "diff")
     def diff(self, path: PathArg, from_: Point, *, mode: Literal["unified", "words", "summary"] | None = None,
@@ -208,7 +209,8 @@ class Operations:
             limit: int | None = None, to: Point | None = None, to_path: PathArg | None = None) -> m.TreeDiffPage:
         """Compare a directory at two points in time, or two directories. The time taken is proportional to the number
         of changes. A moved directory counts as one change. So does an added or removed directory, unless `expand` is
-        set. If the path is a file, only that file is compared."""
+        set. If the path is a file, only that file is compared. A comparison of one directory at two times or snapshots
+        includes its subzones."""
 
     @operation("GET", "duplicates")
     def duplicates(self, path: PathArg, *, limit: int | None = None, min_bytes: int = 0) -> list[m.Duplicates]:
@@ -221,7 +223,8 @@ class Operations:
         """Replace passages of a text file. Either all edits are applied or none is."""
 
     @operation("POST", "erase", body=True)
-    def erase(self, path: PathArg, *, confirm: str | None = None, dry_run: bool = False) -> m.EraseReport:
+    def erase(self, path: PathArg, *, confirm: str | None = None, cross_mounts: bool = False,
+            dry_run: bool = False) -> m.EraseReport:
         """Erase a file or directory with every version. This cannot be undone. The data is removed from history,
         snapshots, forks, the search index, the SQL tables, workflow executions and the free space of the stores. The
         path may already have been deleted. Requires admin rights."""
@@ -530,7 +533,9 @@ class Operations:
         """Remove a mount point. The mounted files are not affected."""
 
     @operation("GET", "mounts")
-    def list_mounts(self, *, path: PathArg | None = None, unchecked: bool = False) -> list[m.ZoneMount]:
+    def list_mounts(self, *, path: PathArg | None = None,
+            only: Literal["all", "subzones", "borders", "earlier_splits"] | None = None,
+            unchecked: bool = False) -> list[m.ZoneMount]:
         """List the mounts that you can see, including those inside mounted zones."""
 
     @operation("POST", "mounts", body=True)
@@ -539,6 +544,11 @@ class Operations:
         """Mount a directory of another zone, or one that a peer has offered. Mounting a zone requires an administrator
         of the root zone, and mounting a peer's directory requires an operator. The administrators of the mounting zone
         receive a role in a mounted zone; everybody else starts with none."""
+
+    @operation("POST", "mounts/adopt", body=True)
+    def adopt_zone(self, path: PathArg) -> m.ZoneMount:
+        """Turn a zone that was split off into a subzone, which follows the roles and other rules above it. Whoever has
+        a role above the directory then has it inside, unless the directory is restricted. Requires admin rights."""
 
     @operation("POST", "mounts/reconcile")
     def reconcile_mounts(self) -> m.Reconciled:
@@ -550,12 +560,15 @@ class Operations:
         """List the mounts that make up the composed roots of users and agents. Requires admin rights."""
 
     @operation("POST", "mounts/split", body=True)
-    def split_zone(self, path: PathArg, *, name: str | None = None) -> m.ZoneSplit:
-        """Turn a directory into a zone of its own, and mount that zone in its place. Paths and roles stay the same, and
-        earlier states remain readable by revision or time. Requires admin rights."""
+    def split_zone(self, path: PathArg, *, independent: bool = False, name: str | None = None) -> m.ZoneSplit:
+        """Turn a directory into a zone of its own, and mount that zone in its place. Paths stay the same, and earlier
+        states remain readable by revision or time. The zone is a subzone, which keeps following the roles and other
+        rules above it. Requires admin rights."""
 
     @stream("GET", "mounts/watch")
-    def watch_tree(self, *, path: PathArg | None = None, cursor: str | None = None) -> Iterator[m.TreeEvent]:
+    def watch_tree(self, *, path: PathArg | None = None, actor: str | None = None, after: int | None = None,
+            cursor: str | None = None, durable: bool = False, kind: str | None = None, pattern: str | None = None,
+            session: str | None = None, subzones_only: bool = False) -> Iterator[m.TreeEvent]:
         """Watch the changes below a directory, including those in mounted zones. The response is an endless stream. The
         events of one zone arrive in order; there is no order between zones."""
 
@@ -731,8 +744,8 @@ class Operations:
         """Rename a file or a whole tree, in one commit."""
 
     @operation("POST", "restore", body=True)
-    def restore(self, path: PathArg, at: Point, *, allow_job: bool = False, dry_run: bool = False,
-            durability: Literal["sync", "relaxed"] | None = None, only_deleted: bool = False,
+    def restore(self, path: PathArg, at: Point, *, allow_job: bool = False, cross_mounts: bool = False,
+            dry_run: bool = False, durability: Literal["sync", "relaxed"] | None = None, only_deleted: bool = False,
             paths: Sequence[str] | None = None, restore_times: bool = False) -> m.UndoReport:
         """Restore a directory, selected paths in it, or a file to an earlier state. Entries added since then are
         removed, deleted entries are restored, and moved entries get their old names back. The restore is one operation,
@@ -898,27 +911,28 @@ class Operations:
         """List snapshots, ordered by name."""
 
     @operation("POST", "snapshots", body=True)
-    def create_snapshot(self, path: PathArg, *, description: str | None = None, expires: datetime | None = None,
-            name: str | None = None, pinned: bool = False, tags: Sequence[str] | None = None) -> m.Snapshot:
+    def create_snapshot(self, path: PathArg, *, cross_mounts: bool = False, description: str | None = None,
+            expires: datetime | None = None, name: str | None = None, pinned: bool = False,
+            tags: Sequence[str] | None = None) -> m.Snapshot:
         """Create a snapshot of a directory. A snapshot copies nothing, so its cost does not depend on the number of
         files. Its name is accepted wherever a request takes `at`."""
 
     @operation("DELETE", "snapshots/{name}")
-    def delete_snapshot(self, name: str) -> m.Snapshot:
+    def delete_snapshot(self, name: str, *, path: PathArg | None = None) -> m.Snapshot:
         """Delete a snapshot, which must not be pinned."""
 
     @operation("GET", "snapshots/{name}")
-    def get_snapshot(self, name: str) -> m.Snapshot:
+    def get_snapshot(self, name: str, *, path: PathArg | None = None) -> m.Snapshot:
         """Show a snapshot."""
 
     @operation("PATCH", "snapshots/{name}", body=True)
     def update_snapshot(self, name: str, *, description: str | None = None, expires: datetime | None = ...,
-            pinned: bool | None = None, tags: Sequence[str] | None = None) -> m.Snapshot:
+            path: PathArg | None = None, pinned: bool | None = None, tags: Sequence[str] | None = None) -> m.Snapshot:
         """Change the description, tags, pin or expiry of a snapshot. Omitted fields are left unchanged."""
 
     @operation("POST", "sql", body=True)
-    def sql(self, sql: str, *, limit: int | None = None, stale: bool = False,
-            timeout_ms: int | None = None) -> m.SqlAnswer:
+    def sql(self, sql: str, *, cross_mounts: bool = False, limit: int | None = None, no_mounts: bool = False,
+            stale: bool = False, timeout_ms: int | None = None) -> m.SqlAnswer:
         """Run a SQL query over files, metadata, tags, operations, versions and snapshots. The query must be a single
         SELECT, and cannot change anything. `sql_schema` returns the tables and the SQL dialect. The result reflects
         every change that was acknowledged before the request. Requires admin rights."""

@@ -3,16 +3,18 @@
 
 import io
 import uuid
+import warnings
 from collections.abc import Generator
 from contextlib import suppress
 from typing import Any
+from urllib.parse import unquote
 
 import httpcore2
 
 from .. import _sync_io
 from .._config import Config
 from .._request import NETWORK_ERRORS, PIECE_BYTES, Attempts, Request, network_error, response_error
-from ..errors import InvalidArgumentError, UnavailableError
+from ..errors import InvalidArgumentError, LeftOutWarning, UnavailableError
 
 _CONNECTIONS_MAX = 32
 _CONNECT_SECONDS = 5
@@ -54,6 +56,8 @@ class Response:
         self._pieces = response.iter_stream()
         self.status = response.status
         self.headers = {name.decode().lower(): value.decode("latin-1") for name, value in response.headers}
+        if left_out := self.headers.get("x-nexus-left-out"):
+            warnings.warn(LeftOutWarning([unquote(path) for path in left_out.split(",")]), stacklevel=2)
 
     @property
     def content(self) -> bytes:

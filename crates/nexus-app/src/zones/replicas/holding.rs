@@ -133,7 +133,10 @@ impl MemberZones {
     /// Opens a zone on this member. No other member can open it until the returned guard is dropped.
     #[compile_once]
     pub(super) async fn bring_to_hold(self: &Arc<Self>, name: &str) -> Result<(OpenZone, Arc<()>)> {
-        if self.has_older_member().await {
+        if self
+            .has_older_member(nexus_federation::Feature::Transactions)
+            .await
+        {
             return Err(Error::conflict(
                 "a member of the cluster runs a version without replicas at other sites; upgrade it",
             ));

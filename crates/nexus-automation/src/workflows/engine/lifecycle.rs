@@ -13,6 +13,7 @@ use tokio::task::{Id, JoinError};
 
 use super::Engine;
 use crate::context::{encode, later, read_entry, truncated_to};
+use crate::tree::{Question, parsed};
 use crate::workflows::bodies;
 use crate::workflows::catalog::Enabled;
 use crate::workflows::definition::{ARRIVALS, BURST_MAX, Definition, Policy};
@@ -189,13 +190,12 @@ impl Engine {
             return Ok(None);
         };
         let path = run.event["path"].as_str().unwrap_or_default();
-        Ok(self
-            .context
-            .system()
-            .distrusting_links()
-            .is_being_written(path)
-            .await?
-            .then_some(pause.0))
+        let mut files = self.context.system();
+        if self.context.is_mounted(&files, path).await? {
+            files = self.context.files_of(&run.owner)?;
+        }
+        let is_open = self.context.ask(&files, path, Question::IsBeingWritten);
+        Ok(parsed::<bool>(is_open.await?)?.then_some(pause.0))
     }
 
     fn enqueue(&mut self, id: u64) {

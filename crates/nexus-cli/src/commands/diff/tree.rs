@@ -1,8 +1,9 @@
 //! Prints the differences between two directory trees for `nexus diff`.
 
+use nexus_api::path::is_within;
 use nexus_client::{
-    At, Client, DiffMode, Error, FileDiff, FileKind, Kind, Result, Revision, TreeChange,
-    TreeChangeKind, TreeDiffQuery, VersionAt,
+    At, Client, DiffMode, Error, FileDiff, FileKind, Kind, Result, TreeChange, TreeChangeKind,
+    TreeDiffQuery, VersionAt,
 };
 use serde_json::Value;
 
@@ -41,11 +42,19 @@ pub(super) async fn show(
     };
     let mut totals = Totals::default();
     let mut differs = false;
+    let mounts = match ask.stat || ask.patch || ask.word {
+        true => crate::mounts::below(client, &sides.new.path).await?,
+        false => Vec::new(),
+    };
     loop {
         let page = client.diff_tree(query.clone()).await?;
         for change in &page.changes {
             differs = true;
-            let points = [page.from, page.to];
+            // The page's revisions mean nothing in a subzone.
+            let points = match mounts.iter().any(|it| is_within(&change.path, &it.path)) {
+                true => [query.from.clone(), query.to.clone()],
+                false => [page.from, page.to].map(At::revision),
+            };
             show_change(ask, app, client, change, points, &mut totals).await?;
         }
         match page.next {
@@ -80,7 +89,7 @@ async fn show_change(
     app: &mut App,
     client: &Client,
     change: &TreeChange,
-    points: [Revision; 2],
+    points: [At; 2],
     totals: &mut Totals,
 ) -> Result<()> {
     let text = match ask.stat || ask.patch || ask.word {
@@ -117,7 +126,7 @@ async fn content(
     ask: &Diff,
     client: &Client,
     change: &TreeChange,
-    [from, to]: [Revision; 2],
+    [from, to]: [At; 2],
 ) -> Result<Option<FileDiff>> {
     let stats = [&change.old, &change.new].into_iter().flatten();
     let mut kinds = stats.map(|stat| stat.kind);
@@ -128,7 +137,7 @@ async fn content(
     let old_path = change.old_path.as_ref().unwrap_or(&change.path);
     let side = |path: &str, at| Side {
         path: path.to_owned(),
-        at: VersionAt::At(At::revision(at)),
+        at: VersionAt::At(at),
     };
     let sides = Sides {
         old: side(old_path, from),

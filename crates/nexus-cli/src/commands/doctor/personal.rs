@@ -70,6 +70,9 @@ async fn person_behind(client: &Client, principal: String) -> Result<Option<Stri
         return Ok(Some(principal));
     }
     let (actor, limit) = (Some(principal), Some(1));
+    let client = client
+        .clone()
+        .noting_left_out(nexus_client::LeftOut::default());
     let mut first = client.call(ask!(ReadLog { actor, limit })).await?.records;
     Ok(first.pop().and_then(|record| record.on_behalf_of))
 }

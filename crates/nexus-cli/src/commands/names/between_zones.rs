@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use nexus_api::{GetSharing, Grant, Role, ask};
+use nexus_api::{GetSharing, Grant, Role, Sharing, ask};
 use nexus_client::{
     At, Changed, Client, Durability, Error, FileKind, Kind, ListOptions, MkdirOptions, MoveOptions,
     Precondition, ReadOptions, RemoveOptions, Replace, Result, SetAttributes, Stat, WriteOptions,
@@ -41,12 +41,30 @@ pub(super) async fn move_path(
     to: &str,
     options: MoveOptions,
 ) -> Result<Changed> {
+    let rules = |path: &str| {
+        client.call(ask!(GetSharing {
+            path: path.to_owned()
+        }))
+    };
     let stat = client.lstat(from, At::latest()).await?;
+    let (is_link, before) = (stat.kind == FileKind::Symlink, rules(from).await.ok());
     let top = Moved {
         from: from.to_owned(),
         to: to.to_owned(),
         stat,
     };
+    let mut changed = copy_and_remove(client, top, options).await?;
+    if !is_link {
+        let after = rules(to).await.ok();
+        changed
+            .warnings
+            .extend(Sharing::warning_between_zones(before, after, to));
+    }
+    Ok(changed)
+}
+
+async fn copy_and_remove(client: &Client, top: Moved, options: MoveOptions) -> Result<Changed> {
+    let (from, to) = (top.from.as_str(), top.to.as_str());
     check_distinct(client, &top).await?;
     check_no_roles(client, &top).await?;
     if !top.stat.is_dir() {

@@ -97,7 +97,7 @@ pub(super) async fn resume(
     };
     let mut summary = run.summary()?;
     if let Some(fork) = run.fork() {
-        on_node::add_changes(app, &mut summary, fork, fork.revision).await?;
+        on_node::add_changes(app, &mut summary, fork, None).await?;
     }
     print_summary(app, flags, &summary, None, show::Advice::Given)
 }

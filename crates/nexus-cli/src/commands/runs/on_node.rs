@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use nexus_client::{
     At, Client, Durability, Error, ForkOptions, Kind, MergeOptions, MergeStrategy, RemoveOptions,
-    Result, Revision, TreeChange, TreeDiffQuery,
+    Result, TreeChange, TreeDiffQuery,
 };
 use nexus_remote::RemoteVolume;
 use nexus_run::{
@@ -26,6 +26,8 @@ use crate::io::io_error;
 use crate::location::RemotePath;
 use crate::report;
 
+mod zones;
+
 /// How long programs wait for a node that does not respond. It is shorter than the mount's deadline
 /// for a request.
 const PATIENCE: Duration = Duration::from_secs(25);
@@ -39,16 +41,15 @@ async fn client(app: &mut App, fork: &Fork) -> Result<Client> {
     app.client().await
 }
 
-/// Creates the run's fork beside `origin`, or inside it if the caller may not write to its parent.
-/// The form of the fork's name makes it private.
+/// Creates the run's fork beside `origin`, or inside it if its parent is not writable for the caller or
+/// belongs to another owner's zone. The form of the fork's name makes it private.
 pub(super) async fn fork(app: &mut App, origin: &RemotePath, run: &str) -> Result<Fork> {
     let (client, origin) = (app.client().await?, origin.to_string());
     let [mut path, inside] = nexus_api::run_forks::paths(&origin, run);
     let mut made = client.fork(&origin, &path, ForkOptions::default()).await;
-    if made
-        .as_ref()
-        .is_err_and(|error| error.kind() == Kind::PermissionDenied)
-    {
+    if made.as_ref().is_err_and(|error| {
+        error.kind() == Kind::PermissionDenied || error.fact(nexus_api::ZONE_MOUNT).is_some()
+    }) {
         path = inside;
         made = client.fork(&origin, &path, ForkOptions::default()).await;
     }
@@ -67,7 +68,7 @@ pub(super) async fn session(
     fork: &Fork,
     mut session: Session,
 ) -> Result<Ended> {
-    let before = client(app, fork).await?.revision().await?;
+    let before = zones::now(&client(app, fork).await?, fork).await?;
     let request_id = format!("run-{:032x}", SystemEntropy.id());
     let client = app
         .client_named(&request_id, Some(&format!("run:{}", run.name())))
@@ -90,27 +91,38 @@ pub(super) async fn session(
     let unmounted = mount.unmount().await;
     let mut ended = ended?;
     unmounted?;
-    add_changes(app, &mut ended.summary, fork, before.0).await?;
+    add_changes(app, &mut ended.summary, fork, Some(before)).await?;
     Ok(ended)
 }
 
-/// Adds the fork's changes since the revision `since` to the front of the summary.
+async fn changes(
+    client: &Client,
+    fork: &Fork,
+    since: Option<zones::Revisions>,
+) -> Result<Vec<TreeChange>> {
+    let mut changes = Vec::new();
+    for (path, start) in zones::at_start(client, fork).await? {
+        let revision = since.as_ref().and_then(|it| it.get(&path).copied());
+        let query = TreeDiffQuery {
+            path,
+            from: At::revision(revision.unwrap_or(start)),
+            ..TreeDiffQuery::default()
+        };
+        changes.extend(client.diff_tree_all(query).try_collect::<Vec<_>>().await?);
+    }
+    changes.sort_by(|a, b| a.path.split('/').cmp(b.path.split('/')));
+    Ok(changes)
+}
+
+/// Adds the fork's changes since these revisions, or since its creation, to the front of the summary.
 pub(super) async fn add_changes(
     app: &mut App,
     summary: &mut Summary,
     fork: &Fork,
-    since: u64,
+    since: Option<zones::Revisions>,
 ) -> Result<()> {
-    let query = TreeDiffQuery {
-        path: fork.path.clone(),
-        from: At::revision(Revision(since)),
-        ..TreeDiffQuery::default()
-    };
-    let changes: Vec<TreeChange> = client(app, fork)
-        .await?
-        .diff_tree_all(query)
-        .try_collect()
-        .await?;
+    let changes = changes(&client(app, fork).await?, fork, since).await?;
+    drop(app.left_out.take());
     let mut lines = Vec::new();
     for change in &changes {
         let stat = change.new.as_ref().or(change.old.as_ref());
@@ -168,7 +180,7 @@ pub(super) async fn ask(
     match &request {
         Request::Summary => {}
         Request::Diff(DiffOptions { paths, .. }) => {
-            client(app, fork).await?;
+            let starts = zones::at_start(&client(app, fork).await?, fork).await?;
             let whole = PathBuf::from(".");
             for path in paths
                 .iter()
@@ -176,11 +188,14 @@ pub(super) async fn ask(
                 .chain(paths.is_empty().then_some(&whole))
             {
                 let path: PathBuf = PathBuf::from(&fork.path).join(path).components().collect();
-                let diff = Diff::between(&path.to_string_lossy(), fork.revision.to_string(), None);
-                if is_stat { diff } else { diff.with_patch() }
-                    .run(app)
-                    .await?;
+                for (path, start) in zones::covering(&starts, &path.to_string_lossy()) {
+                    let diff = Diff::between(&path, start.0.to_string(), None);
+                    if is_stat { diff } else { diff.with_patch() }
+                        .run(app)
+                        .await?;
+                }
             }
+            drop(app.left_out.take());
             if !paths.is_empty() {
                 return Ok(None);
             }
@@ -193,7 +208,7 @@ pub(super) async fn ask(
     }
     let mut reply = runs.ask(name, &request)?;
     if let Reply::Summary(summary) = &mut reply {
-        add_changes(app, summary, fork, fork.revision).await?;
+        add_changes(app, summary, fork, None).await?;
     }
     Ok(Some(reply))
 }

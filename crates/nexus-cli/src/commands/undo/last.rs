@@ -20,7 +20,10 @@ const RECORDS_MAX: usize = 10_000;
 /// Makes `request` select the caller's last change. Returns how to go on with a job for it, because
 /// repeating `--last` may reach further back.
 pub(super) async fn select(app: &mut App, request: &mut Undo) -> Result<String> {
-    let (record, found) = find(app, request.path_prefix.take()).await?;
+    let found = find(app, request.path_prefix.take()).await;
+    // Each mounted zone's log was read separately.
+    drop(app.left_out.take());
+    let (record, found) = found?;
     announce(app, &record)?;
     let mut words = match &found.session {
         Some(session) => format!("--session {}", shell_word(session)),

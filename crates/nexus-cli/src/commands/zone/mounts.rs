@@ -2,8 +2,8 @@
 
 use clap::Subcommand;
 use nexus_api::{
-    ListMounts, ListRoots, MountZone, ReconcileMounts, Reconciled, SplitZone, UnmountZone,
-    ZoneMount, ask,
+    AdoptZone, ListMounts, ListRoots, MountZone, ReconcileMounts, Reconciled, SplitZone,
+    UnmountZone, ZoneMount, ask,
 };
 use nexus_client::Result;
 
@@ -61,6 +61,14 @@ Examples:
         /// The name of the new zone [default: the directory's name]
         #[arg(long)]
         name: Option<String>,
+        /// Make a zone for another owner, which follows no roles or other rules above it
+        #[arg(long)]
+        independent: bool,
+    },
+    /// Make a zone that was split off follow the roles and other rules above it
+    Adopt {
+        /// The mount point
+        path: RemotePath,
     },
     /// Remove leftover references, and report zones that nothing mounts and mounts that are broken
     #[command(alias = "reconcile")]
@@ -108,20 +116,23 @@ impl Mounts {
                 app.out
                     .show_each(&all, |it, _| line(it, width.unwrap_or(0)))
             }
-            Self::Split { path, name } => {
+            Self::Split {
+                path,
+                name,
+                independent,
+            } => {
                 let path = path.to_string();
-                let split = client.call(ask!(SplitZone { path, name })).await?;
-                if app.out.is_json() {
-                    return app.out.show_value(&split, |_| String::new());
-                }
-                warn_all(&split.warnings);
-                let (mount, entries) = (&split.mount, split.entries);
-                note(&format!(
-                    "{} is now {}; entries moved: {entries}",
-                    mount.path, mount.source
-                ));
-                show_secret(app, &split.key)
+                split(
+                    app,
+                    ask!(SplitZone {
+                        path,
+                        name,
+                        independent
+                    }),
+                )
+                .await
             }
+            Self::Adopt { path } => adopt(app, path.to_string()).await,
             Self::Check => {
                 let found = client.call(ReconcileMounts::default()).await?;
                 if !found.problems.is_empty() {
@@ -171,4 +182,28 @@ fn findings(found: &Reconciled) -> String {
             .map(|problem| format!("problem: {problem}")),
     );
     format::printable_lines(lines)
+}
+
+async fn split(app: &mut App, request: SplitZone) -> Result<()> {
+    let split = app.client().await?.call(request).await?;
+    if app.out.is_json() {
+        return app.out.show_value(&split, |_| String::new());
+    }
+    warn_all(&split.warnings);
+    let (mount, entries) = (&split.mount, split.entries);
+    note(&format!(
+        "{} is now {}; entries moved: {entries}",
+        mount.path, mount.source
+    ));
+    show_secret(app, &split.key)
+}
+
+async fn adopt(app: &mut App, path: String) -> Result<()> {
+    let mount = app.client().await?.call(ask!(AdoptZone { path })).await?;
+    app.out.show_each(&[mount], |it, _| {
+        let path = crate::format::shell_word(&it.path);
+        format!(
+            "{path} now follows the rules above it; check its own roles with `nexus who {path}`"
+        )
+    })
 }

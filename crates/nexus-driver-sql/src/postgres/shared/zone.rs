@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Kind, Result, Timestamp};
-use nexus_store_api::{Claim, DerivedStore, Mark, QueryLimits, RecordStore, Rows, Update};
+use nexus_store_api::{
+    Claim, DerivedStore, ExtraRows, Mark, QueryLimits, RecordStore, Rows, Update,
+};
 use parking_lot::Mutex;
 use sea_orm::{DatabaseConnection, DatabaseTransaction, TransactionTrait};
 use sqlx::{AssertSqlSafe, Executor};
@@ -142,6 +144,10 @@ impl RecordStore for ZoneRecords {
     }
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+        self.query_with(sql, Vec::new(), limits).await
+    }
+
+    async fn query_with(&self, sql: &str, extra: ExtraRows, limits: QueryLimits) -> Result<Rows> {
         let login = self.login()?;
         let _place = timeout(limits.time, self.shared.queries.acquire())
             .await
@@ -152,7 +158,7 @@ impl RecordStore for ZoneRecords {
                 .with("queries_max", QUERIES_MAX)
             })?;
         let reader = Reader::new(self.shared.address_of(&login));
-        let found = reader.run_query(sql, limits).await;
+        let found = reader.run_query(sql, extra, limits).await;
         _ = timeout(CLOSE_WITHIN, reader.close()).await;
         found.map_err(|error| match error.kind() {
             Kind::PermissionDenied => Error::denied(

@@ -2,14 +2,13 @@
 
 use futures::{StreamExt, stream};
 use nexus_api::*;
-use nexus_dispatch::requests::{DeleteUpload, Feed, GetUpload, Raw, Watch};
+use nexus_dispatch::requests::{DeleteUpload, Feed, GetUpload, Raw, Silent, Watch};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, Items};
 use nexus_fs::{Ino, PathPattern, normalize};
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_proto::{Field, Wire, v1};
 
 use super::RootSpace;
-use crate::mounts::feeds::Silent;
 use crate::mounts::router::CURSOR;
 
 /// Returns the attributes of a directory that is not stored.

@@ -5,14 +5,27 @@ use nexus_api::*;
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile};
 use nexus_fs::outages::incomplete;
-use nexus_kernel::{Durability, Error, Result};
+use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::Context;
+use nexus_service_api::{Context, guest};
 
 use super::Router;
 
 /// The maximum number of entries in a tree that one request copies between zones.
 const ENTRIES_MAX: usize = 100_000;
+
+/// Compares the rules before and after. No mount rewrites a warning, so a guest gets the names of its own
+/// zone, and only the last name of the path.
+fn warning(who: &Context, mut rules: [Option<Sharing>; 2], mut path: &str) -> Option<String> {
+    if let Some((home, _)) = guest::split(&who.principal.id) {
+        path = path.rsplit('/').next().unwrap_or(path);
+        for grant in rules.iter_mut().flatten().flat_map(|it| &mut it.grants) {
+            grant.subject = grant.subject.replacen(&format!(":@{home}/"), ":", 1);
+        }
+    }
+    let [before, after] = rules;
+    Sharing::warning_between_zones(before, after, path)
+}
 
 #[compile_once]
 impl Router {
@@ -44,8 +57,12 @@ impl Router {
                 }),
             )
             .await?;
+        let paths = [copy.from.as_str(), copy.to.as_str()];
+        let intents = Vec::from_iter(self.before_transfer(who, "copy", paths).await?);
         if source.is_dir() {
-            return self.copy_tree(who, &copy, source.mode).await;
+            let changed = self.copy_tree(who, &copy, source.mode).await?;
+            self.after_transfers(who, intents);
+            return Ok(changed);
         }
         let options = WriteOptions {
             precondition: match copy.replace {
@@ -56,7 +73,40 @@ impl Router {
             parents: copy.parents,
             ..WriteOptions::default()
         };
-        self.copy_file(caller, copy.from, copy.to, options).await
+        let warning = self.new_readers(who, &copy.from, &copy.to).await;
+        let mut changed = self.copy_file(caller, copy.from, copy.to, options).await?;
+        self.after_transfers(who, intents);
+        changed.warnings.extend(warning);
+        Ok(changed)
+    }
+
+    /// Returns a warning if more people can read `to`, which need not exist yet, than `from`.
+    pub(crate) async fn new_readers(&self, who: &Context, from: &str, to: &str) -> Option<String> {
+        let (before, after) = (
+            self.rules_for(who, from).await,
+            self.rules_for(who, to).await,
+        );
+        warning(who, [before, after], to)
+    }
+
+    /// Returns the access rules of a path, or of the nearest directory above it that exists.
+    async fn rules_for(&self, who: &Context, mut path: &str) -> Option<Sharing> {
+        loop {
+            match self
+                .call(
+                    who,
+                    ask!(GetSharing {
+                        path: path.to_owned()
+                    }),
+                )
+                .await
+            {
+                Err(error) if error.kind() == Kind::NotFound && path != "/" => {
+                    path = &path[..path.rfind('/')?.max(1)];
+                }
+                rules => return rules.ok(),
+            }
+        }
     }
 
     async fn copy_file(
@@ -90,6 +140,13 @@ impl Router {
                 .with("from", &copy.from)
                 .with("to", &copy.to));
         }
+        // Unlike a listing, this fails if only a part of the directory is shared with the caller.
+        let path = copy.from.clone();
+        if let Err(error) = self.call(who, ask!(GetTags { path })).await
+            && error.kind() == Kind::PermissionDenied
+        {
+            return Err(error);
+        }
         let entries = self.whole_tree(who, &copy.from).await?;
         let top = ask!(MakeDirectory {
             path: copy.to.clone(),
@@ -99,7 +156,7 @@ impl Router {
         let mut changed = self.call(who, top).await?;
         changed
             .warnings
-            .extend(self.lost_restriction(who, &copy.from, &copy.to).await);
+            .extend(self.new_readers(who, &copy.from, &copy.to).await);
         // A symbolic link in `from` is resolved in the paths of the listing.
         let from = entries
             .first()
@@ -131,7 +188,7 @@ impl Router {
         Ok(changed)
     }
 
-    /// Returns a warning if the directory `from` is restricted, because its copy is not.
+    /// Returns a warning if the directory `from` keeps people out who can read its copy.
     async fn lost_restriction(&self, who: &Context, from: &str, to: &str) -> Option<String> {
         let sharing = self
             .call(
@@ -142,10 +199,13 @@ impl Router {
             )
             .await
             .ok()?;
-        (sharing.restricted_at? == sharing.path).then(|| {
-            let to = nexus_api::quoting::shell_word(to);
-            format!("{from} is restricted, but its copy is not; run `nexus restrict {to}` if it should be")
-        })
+        let is_denial = |grant: &Grant| grant.role == Role::Denied && grant.path == sharing.path;
+        if sharing.restricted_at.as_ref() != Some(&sharing.path)
+            && !sharing.grants.iter().any(is_denial)
+        {
+            return None;
+        }
+        warning(who, [Some(sharing), self.rules_for(who, to).await], to)
     }
 
     /// Lists a tree before anything is copied, because another mount may lead from the copy back

@@ -1,7 +1,9 @@
 //! Serves the paged requests whose results are not ordered by path: first from the zone itself, and
 //! then from each zone that is mounted in it.
 
-use nexus_api::{At, EntryPage, FindByMetadata, FindByTag, ListLocks, LockPage};
+use nexus_api::{
+    At, EntryPage, FindByMetadata, FindByTag, ListLocks, ListQueues, LockPage, TaskQueuePage,
+};
 use nexus_dispatch::{Caller, Request};
 use nexus_fs::outages::incomplete;
 use nexus_kernel::Result;
@@ -10,11 +12,11 @@ use super::Router;
 use super::merging::is_closed;
 
 /// Returns the cursor that continues in the zone that is mounted on an inode.
-fn cursor_in(point: u64, inner: &str) -> String {
+pub(super) fn cursor_in(point: u64, inner: &str) -> String {
     format!("m{point}:{inner}")
 }
 
-fn parse_cursor(cursor: &str) -> Option<(u64, &str)> {
+pub(super) fn parse_cursor(cursor: &str) -> Option<(u64, &str)> {
     let (point, inner) = cursor.strip_prefix('m')?.split_once(':')?;
     Some((point.parse().ok()?, inner))
 }
@@ -56,6 +58,7 @@ macro_rules! paged {
 
 paged! {
     ListLocks => LockPage { locks };
+    ListQueues => TaskQueuePage { queues };
     FindByTag => EntryPage { entries, unreachable };
     FindByMetadata => EntryPage { entries, unreachable };
 }

@@ -2,17 +2,19 @@
 
 use futures::{FutureExt, StreamExt, stream};
 use nexus_api::path::{below, join};
-use nexus_api::{At, EntryPage, ListDirectory, ListMounts, MeasureUsage, Usage, ZoneMount, ask};
-use nexus_dispatch::Caller;
+use nexus_api::{
+    At, EntryPage, ListDirectory, ListMounts, MeasureUsage, MountFilter, Usage, ZoneMount, ask,
+};
+use nexus_dispatch::{AnyRequest, Caller};
 use nexus_fs::ListOptions;
 use nexus_fs::outages::{incomplete, keep_passed};
-use nexus_kernel::{Kind, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
 use super::Router;
 use super::merging::{ZONES_AT_ONCE, is_closed};
-use crate::mounts::space::{Point, at_beyond};
+use crate::mounts::space::{Point, at_below};
 
 /// The start of a listing's cursor. The rest is the last entry's path below the listed directory,
 /// so a cursor needs nothing more to continue inside a mount.
@@ -20,6 +22,7 @@ pub(crate) const CURSOR: &str = "n:";
 
 /// A page of a recursive listing that is being filled.
 struct Filling<'a> {
+    router: &'a Router,
     who: &'a Context,
     request: &'a ListDirectory,
     limit: usize,
@@ -35,11 +38,13 @@ impl Filling<'_> {
             return Ok(true);
         }
         let mut request = self.request.clone();
-        request.at = at_beyond(&request.at).unwrap_or_default();
+        request.at = at_below(&request.at);
         request.cursor = (!after.is_empty()).then(|| [CURSOR, after].concat());
         (request.path, request.limit) = ("/".to_owned(), Some(room));
-        match point.call(self.who, request).await {
-            Ok(page) => {
+        let caller = Caller::new(self.who.clone());
+        match point.dispatch(&caller, AnyRequest::new(request)).await {
+            Ok(answer) => {
+                let page: EntryPage = self.router.part(answer);
                 let has_more = page.next.is_some() && !page.entries.is_empty();
                 self.page
                     .entries
@@ -94,12 +99,16 @@ impl Router {
             return self.in_one_zone(caller, request).await;
         }
         let who = &caller.context;
-        let own = self.in_one_zone(caller, request.clone()).await?;
+        let own: EntryPage = self.part(
+            self.forward(caller, AnyRequest::new(request.clone()))
+                .await?,
+        );
         let (top, points) = self.below(who, &request.path, &request.at).await?;
         if points.is_empty() {
             return Ok(own);
         }
         let mut filling = Filling {
+            router: self,
             who,
             request: &request,
             limit: request
@@ -127,7 +136,8 @@ impl Router {
     pub(super) async fn usage(&self, caller: &Caller, request: MeasureUsage) -> Result<Usage> {
         let who = &caller.context;
         let mut usage = self.in_one_zone(caller, request.clone()).await?;
-        let at = at_beyond(&request.at).unwrap_or_default();
+        self.name_excluded(who, &request.path, &request.at).await?;
+        let at = at_below(&request.at);
         for point in self.below(who, &request.path, &request.at).await?.1 {
             let (path, at) = ("/".to_owned(), at.clone());
             let more = match point.call(who, ask!(MeasureUsage { path, at })).await {
@@ -163,34 +173,50 @@ impl Router {
         if request.unchecked {
             let described = points
                 .into_iter()
+                .filter(|point| point.mount.is_among(request.only))
                 .map(|point| point.mount.describe(point.path));
             return Ok(described.collect());
         }
         let asked = points
             .into_iter()
-            .map(|point| describe(who.clone(), point).boxed());
+            .map(|point| describe(who.clone(), point, request.only).boxed());
         let asked: Vec<_> = asked.collect();
         Ok(stream::iter(asked).buffered(ZONES_AT_ONCE).concat().await)
     }
 }
 
 /// Describes a mount, and those inside it.
-async fn describe(who: Context, point: Point) -> Vec<ZoneMount> {
+async fn describe(who: Context, point: Point, only: MountFilter) -> Vec<ZoneMount> {
     let mut mount = point.mount.describe(point.path.clone());
+    let mut is_listed = point.mount.is_among(only);
+    if only != MountFilter::All && !point.mount.is_subzone() {
+        return Vec::from_iter(is_listed.then_some(mount));
+    }
     let inside = async {
         point.probe(&who).await?;
         point
             .call(
                 &who,
                 ask!(ListMounts {
-                    path: Some("/".to_owned())
+                    path: Some("/".to_owned()),
+                    only
                 }),
             )
             .await
     };
-    let inside = inside.await.unwrap_or_else(|error| {
+    let inside = match only {
+        MountFilter::All => inside.await,
+        _ => crate::mounts::rules::promptly(inside).await,
+    };
+    let inside = inside.unwrap_or_else(|error: Error| {
+        // A subzone that does not answer stands for the borders in it.
+        is_listed |= only == MountFilter::Borders && !is_closed(&error);
         mount.problem = Some(error.message().to_owned());
         Vec::new()
     });
-    [mount].into_iter().chain(inside).collect()
+    is_listed
+        .then_some(mount)
+        .into_iter()
+        .chain(inside)
+        .collect()
 }

@@ -27,6 +27,7 @@ pub(super) fn is_closed(error: &Error) -> bool {
     matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound)
         && error.fact(NOT_SEARCHED).is_none()
         && error.fact("store").is_none()
+        && error.fact("snapshot").is_none()
 }
 
 /// Streams `own`, with the results of each part after its mount point. A zone that fails does not

@@ -20,7 +20,7 @@ use super::Router;
 use super::merging::{Part, Results, ZONES_AT_ONCE, is_closed, merged};
 use crate::mounts::globs;
 use crate::mounts::mapping::rebase;
-use crate::mounts::space::{Point, at_beyond};
+use crate::mounts::space::{Point, at_below};
 
 /// The number of passages that a search returns by default.
 const PASSAGES_DEFAULT: usize = 10;
@@ -112,6 +112,7 @@ impl Router {
         };
         let start = pattern.base_dir();
         let remainder = globs::remainder(&glob.pattern, &glob.path, &start);
+        self.name_excluded(who, &start, &glob.at).await?;
         if let Some((point, rest)) = self.space.locate(who, &start, &glob.at, true).await? {
             (glob.path, glob.pattern) = ("/".to_owned(), globs::within(&rest, &remainder));
             return point.call(who, Items(glob)).await;
@@ -122,7 +123,7 @@ impl Router {
         points.retain(|point| {
             filter.may_match_below(point) && !(glob.ignore && is_hidden(point, &top))
         });
-        (glob.path, glob.at) = ("/".to_owned(), at_beyond(&glob.at).unwrap_or_default());
+        (glob.path, glob.at) = ("/".to_owned(), at_below(&glob.at));
         let parts = points.into_iter().map(|point| {
             let mut inner = glob.clone();
             inner.pattern =
@@ -175,6 +176,7 @@ impl Router {
         }
         let matches_max =
             usize::try_from(grep.max_results.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
+        self.name_excluded(who, &grep.path, &grep.at).await?;
         let (top, mut points) = self.below(who, &grep.path, &grep.at).await?;
         let located = self.space.locate(who, &grep.path, &grep.at, true).await?;
         let is_absolute = grep
@@ -202,7 +204,7 @@ impl Router {
         points.retain(|point| {
             filter.may_match_below(point) && !(grep.ignore && is_hidden(point, &top))
         });
-        (inner.path, inner.at) = ("/".to_owned(), at_beyond(&grep.at).unwrap_or_default());
+        (inner.path, inner.at) = ("/".to_owned(), at_below(&grep.at));
         let parts = points
             .into_iter()
             .map(|point| part(who, point, Items(inner.clone()), &filter, path));
@@ -253,13 +255,13 @@ impl Router {
         }
         let filter = Filter::of_files(&search.include, &top, &path)?;
         points.retain(|point| filter.may_match_below(point));
+        answer
+            .missing
+            .extend(stop_step_at_borders(who, &mut points));
         if search.include.iter().any(|glob| glob.contains('/')) {
             search.include.clear();
         }
-        (search.path, search.at) = (
-            Some("/".to_owned()),
-            at_beyond(&search.at).unwrap_or_else(At::latest),
-        );
+        (search.path, search.at) = (Some("/".to_owned()), at_below(&search.at));
         let asked = points
             .iter()
             .map(|point| point.call(who, search.clone()).boxed());
@@ -298,6 +300,16 @@ impl Router {
         };
         Ok(answer)
     }
+}
+
+/// Removes the borders from the search of a workflow's step, and returns a note for each.
+fn stop_step_at_borders(who: &Context, points: &mut Vec<Point>) -> Vec<String> {
+    let run = who.session.as_deref();
+    let is_step = run.is_some_and(|run| run.starts_with("workflow:"));
+    points
+        .extract_if(.., |point| is_step && !point.mount.is_subzone())
+        .map(|point| format!("{} was not searched: it is not a subzone", point.path))
+        .collect()
 }
 
 /// Drops the hits of the zones that ignored the query's quotes, if another zone has the phrases.

@@ -20,6 +20,7 @@ use crate::mounts::sub_agents::add_sub_agents;
 use crate::records::MountRecord;
 
 mod left_out;
+mod other_parts;
 
 /// The part of an undo that one zone performs.
 struct Step {
@@ -133,7 +134,7 @@ impl Router {
     /// Undoes a session or an actor's work zone by zone, and names the work that it cannot reach.
     pub(super) async fn undo(&self, caller: &Caller, mut undo: Undo) -> Result<UndoReport> {
         if undo.session.is_none() && undo.actor.is_none() {
-            return self.in_one_zone(caller, undo).await;
+            return self.undo_revisions(caller, undo).await;
         }
         add_sub_agents(&*self.space.site().state.keys, &mut undo);
         nexus_fs::check_undo_paths(&undo.paths)?;

@@ -264,7 +264,7 @@ impl Node for Process {
         ZONES[..3].iter().copied().map(String::from).collect()
     }
 
-    async fn create_zone(&self, _: &str) -> Result<NewKey> {
+    async fn create_zone(&self, _: &str, _: Option<String>) -> Result<NewKey> {
         unreachable!("all zones exist")
     }
 

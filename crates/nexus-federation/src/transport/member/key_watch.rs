@@ -122,8 +122,9 @@ mod tests {
             unreachable!()
         };
         let mut results = AnyAnswer::new(stream::pending::<Result<Record>>().boxed());
-        let mut feed =
-            AnyAnswer::new::<Box<dyn Feed>>(Box::new(feeds::Silent(FeedPosition::default())));
+        let mut feed = AnyAnswer::new::<Box<dyn Feed>>(Box::new(nexus_dispatch::requests::Silent(
+            FeedPosition::default(),
+        )));
         key.clone().guard_answer(&mut results);
         key.clone().guard_answer(&mut feed);
         assert_eq!(upload.next().await.unwrap().unwrap(), "all");

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use nexus_kernel::{Result, Revision};
+use nexus_kernel::{Entry, KeyRange, Result, Revision};
 
 use super::finding::{path_now, states};
 use super::{PAGE, all};
@@ -27,26 +27,14 @@ pub(super) async fn of(
 ) -> Result<BTreeSet<String>> {
     // Maps each copy to a revision in which it had a path.
     let mut copies = BTreeMap::new();
-    for (range, is_past) in [
-        (keys::all_inodes(), false),
-        (keys::all_inode_history(), true),
-    ] {
+    for (range, is_past) in all_states() {
         let mut rows = view.scanner(range, PAGE);
         while copies.len() < most
             && let Some(row) = rows.next_row().await?
         {
-            let (mut since, mut state) = (row.value.revision, row.value.bytes);
-            if is_past {
-                let ended: Ended = records::decode(state)?;
-                if ended.collected().is_some() {
-                    continue;
-                }
-                (since, state) = (Revision(ended.since), ended.into_known());
-            }
-            let (ino, state) = (
-                keys::last_number(&row.key[..INODE_KEY_BYTES]),
-                records::decode::<InodeRecord>(state)?,
-            );
+            let Some((ino, since, state)) = state_in(row, is_past)? else {
+                continue;
+            };
             let is_same = state
                 .content_etag()?
                 .is_some_and(|etag| contents.contains(&etag));
@@ -69,9 +57,36 @@ pub(super) async fn of(
     }
     let mut paths = BTreeSet::new();
     for (ino, since) in copies.into_iter().take(most) {
-        let then = view.as_of(since.max(view.tree.oldest_readable()));
-        let path = path_now(view, ino).await?.or(path_now(then, ino).await?);
-        paths.insert(path.unwrap_or_else(|| format!("inode {ino}, in a snapshot or fork")));
+        paths.insert(path_of(view, ino, since).await?);
     }
     Ok(paths)
+}
+
+/// Returns the rows of all inodes, and for each range whether it has past states.
+pub(super) fn all_states() -> [(KeyRange, bool); 2] {
+    [
+        (keys::all_inodes(), false),
+        (keys::all_inode_history(), true),
+    ]
+}
+
+/// Returns the inode, the first revision and the state in one of those rows, unless it was collected.
+pub(super) fn state_in(row: Entry, is_past: bool) -> Result<Option<(u64, Revision, InodeRecord)>> {
+    let (mut since, mut state) = (row.value.revision, row.value.bytes);
+    if is_past {
+        let ended: Ended = records::decode(state)?;
+        if ended.collected().is_some() {
+            return Ok(None);
+        }
+        (since, state) = (Revision(ended.since), ended.into_known());
+    }
+    let ino = keys::last_number(&row.key[..INODE_KEY_BYTES]);
+    Ok(Some((ino, since, records::decode(state)?)))
+}
+
+/// Returns the path that an inode has, or else the one that it had at a revision.
+pub(super) async fn path_of(view: View<'_>, ino: u64, at: Revision) -> Result<String> {
+    let then = view.as_of(at.max(view.tree.oldest_readable()));
+    let path = path_now(view, ino).await?.or(path_now(then, ino).await?);
+    Ok(path.unwrap_or_else(|| format!("inode {ino}, in a snapshot or fork")))
 }

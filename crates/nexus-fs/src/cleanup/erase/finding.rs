@@ -41,8 +41,13 @@ pub(super) struct Found {
 
 impl Found {
     /// Searches all revisions up to `until`. A file that had a name below the path at `until` is
-    /// included even if it has other names too.
-    pub(super) async fn at(view: View<'_>, path: &str, until: Revision) -> Result<Self> {
+    /// included even if it has other names too. The inodes in `kept` live on in other zones, and are left out.
+    pub(super) async fn at(
+        view: View<'_>,
+        path: &str,
+        until: Revision,
+        kept: &BTreeSet<u64>,
+    ) -> Result<Self> {
         let mut pending = vec![Named {
             path: "/".into(),
             parent: 0,
@@ -69,7 +74,17 @@ impl Found {
             pending.extend(entries(view, &named, None).await?);
             candidates.push((named.dentry.ino, named.path, named.during.end > until.0));
         }
-        found.choose(view, candidates, path).await?;
+        candidates.retain(|(ino, _, is_current)| *is_current || !kept.contains(ino));
+        found.choose(view, candidates, Some(path)).await?;
+        Ok(found)
+    }
+
+    /// Selects those of some deleted files that have not come back.
+    pub(super) async fn among(view: View<'_>, files: &[(u64, String)]) -> Result<Self> {
+        let candidates =
+            Vec::from_iter(files.iter().map(|(ino, path)| (*ino, path.clone(), false)));
+        let mut found = Self::default();
+        found.choose(view, candidates, None).await?;
         Ok(found)
     }
 
@@ -79,7 +94,7 @@ impl Found {
         &mut self,
         view: View<'_>,
         mut candidates: Vec<(u64, String, bool)>,
-        top: &str,
+        top: Option<&str>,
     ) -> Result<()> {
         let (parts, mut seen) = (parts(view).await?, HashSet::new());
         // Process the candidates that still had their path first.
@@ -94,7 +109,7 @@ impl Found {
             let is_file = any.is_some_and(|state| state.file_kind() == FileKind::File);
             if !is_current
                 && let Some(now) = path_now(view, ino).await?
-                && !path::is_within(&now, top)
+                && !top.is_some_and(|top| path::is_within(&now, top))
             {
                 self.elsewhere.extend(is_file.then_some(now));
                 continue;
@@ -135,6 +150,31 @@ impl Found {
         }
         Ok(())
     }
+}
+
+/// Returns the inode that was at a path in the directory `former` when that was split off.
+pub(super) async fn at_split(
+    view: View<'_>,
+    former: u64,
+    revision: u64,
+    path: &str,
+) -> Result<Option<u64>> {
+    let mut named = Named {
+        path: "/".into(),
+        parent: 0,
+        dentry: DentryRecord {
+            ino: former,
+            ..ROOT_DENTRY
+        },
+        during: revision..revision + 1,
+    };
+    for name in path::names(path) {
+        match entries(view, &named, Some(name)).await?.pop() {
+            Some(entry) => named = entry,
+            None => return Ok(None),
+        }
+    }
+    Ok(Some(named.dentry.ino))
 }
 
 /// Returns the entries that a directory had while it was at its path, or only those named `only`.
@@ -181,7 +221,7 @@ async fn entries(view: View<'_>, directory: &Named, only: Option<&str>) -> Resul
     Ok(entries)
 }
 
-async fn names_in(view: View<'_>, directory: u64) -> Result<Vec<String>> {
+pub(super) async fn names_in(view: View<'_>, directory: u64) -> Result<Vec<String>> {
     let (mut names, mut pages) = (Vec::new(), view.child_pages(directory, PAGE));
     while let Some(children) = unless_collected(pages.next_page().await)? {
         names.extend(children.into_iter().map(|child| child.name));

@@ -9,7 +9,8 @@ use nexus_api::EraseReport;
 use nexus_kernel::{Durability, Error, Op, Result, Revision};
 use nexus_tree::Compiled;
 
-use super::finding::{Found, states};
+use super::across_zones::{EraseScope, never_existed};
+use super::finding::{Found, Named, names_in, states};
 use super::{Erased, Erasure, all, copies, is_open};
 use crate::cleanup::deltas::Dependencies;
 use crate::etag::Etag;
@@ -61,29 +62,52 @@ impl Session {
     /// of the files is open.
     pub fn erase_tree<'a>(&'a self, path: &'a str, dry_run: bool) -> Compiled<'a, TreeErasure> {
         Box::pin(async move {
+            let scope = EraseScope::Path(path::normalize(path)?.to_owned());
+            self.erase_scope(&scope, dry_run).await
+        })
+    }
+
+    /// Works like [`erase_tree`](Self::erase_tree), for this zone's share of an erasure.
+    #[doc(hidden)]
+    pub fn erase_scope<'a>(
+        &'a self,
+        scope: &'a EraseScope,
+        dry_run: bool,
+    ) -> Compiled<'a, TreeErasure> {
+        Box::pin(async move { self.erase_except(scope, &BTreeSet::new(), dry_run).await })
+    }
+
+    /// Erases a scope without the inodes in `kept`, which live on in other zones.
+    #[doc(hidden)]
+    pub fn erase_except<'a>(
+        &'a self,
+        scope: &'a EraseScope,
+        kept: &'a BTreeSet<u64>,
+        dry_run: bool,
+    ) -> Compiled<'a, TreeErasure> {
+        Box::pin(async move {
             self.caller.administer().await?;
             if !dry_run {
                 self.refuse_agent("erase a path")?;
             }
-            let (path, view) = (path::normalize(path)?, self.zone.view(At::Latest).await?);
-            check_path(view, path).await?;
+            let view = self.zone.view(At::Latest).await?;
+            let mut found = self.find_to_erase(scope, kept).await?;
             let mut revision = self.zone.revision().await?;
-            let mut found = Found::at(view, path, revision).await?;
-            if found.top.is_none() {
-                return Err(Error::not_found(
-                    "this path does not exist, now or in history; `nexus log` shows \
-                     former paths",
-                )
-                .with("path", path));
-            }
-            let mut files = found.files.iter();
-            if let Some((_, open)) = files.find(|(ino, _)| self.zone.handles.is_open(**ino)) {
-                return Err(is_open().with("path", open));
-            }
-            if !dry_run {
-                revision = self.remove_to_erase(path, &found).await?;
-                // Other writers may have added files before the removal.
-                found = Found::at(view, path, Revision(revision.0 - 1)).await?;
+            match scope {
+                EraseScope::Path(path) if found.top.is_none() => return Err(never_existed(path)),
+                EraseScope::Path(path) if !dry_run => {
+                    let paths = std::slice::from_ref(path);
+                    revision = self.remove_to_erase(paths, found.top.as_ref()).await?;
+                    // Other writers may have added files before the removal.
+                    found = Found::at(view, path, Revision(revision.0 - 1), kept).await?;
+                }
+                EraseScope::Entries(path) if !dry_run => {
+                    for paths in removable_in(view, path).await?.chunks(BATCH) {
+                        revision = self.remove_to_erase(paths, None).await?;
+                    }
+                    found = Found::at(view, path, revision, kept).await?;
+                }
+                _ => {}
             }
             let mut erasure = describe(view, &found, revision).await?;
             erasure.report.dry_run = dry_run;
@@ -91,40 +115,72 @@ impl Session {
                 self.empty_all(&found).await?;
             }
             erasure.former_paths = self.erase_in_log(&found.files, dry_run).await?;
-            erasure.report.out_of_reach = self
-                .uploads_holding(path, &erasure.former_paths, TreeErasure::LISTED_MAX)
-                .await?;
+            if let Some(path) = scope
+                .path()
+                .or(erasure.former_paths.first().map(String::as_str))
+            {
+                erasure.report.out_of_reach = self
+                    .uploads_holding(path, &erasure.former_paths, TreeErasure::LISTED_MAX)
+                    .await?;
+            }
             self.erase_queues(&found.others, &mut erasure.report)
                 .await?;
             Ok(erasure)
         })
     }
 
-    /// Removes the path and records the erasure in the operation log, even if the path no longer
-    /// exists.
-    async fn remove_to_erase(&self, path: &str, found: &Found) -> Result<Revision> {
-        for attempt in 0..ATTEMPTS_MAX {
-            let mut tx = Tx::begin(&self.caller, attempt);
-            let place = tx.resolve(path, false).await?;
-            if place.links.is_empty() && place.found().is_ok() {
-                let remove = Step::Remove {
-                    path: path.to_owned(),
-                    options: RemoveOptions {
-                        recursive: true,
-                        ..RemoveOptions::default()
-                    },
-                    only_directory: false,
-                };
-                match remove.apply(&mut tx).await {
-                    Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
-                    removed => drop(removed?),
+    /// Finds the files in a scope, and checks that they can be erased.
+    pub(super) fn find_to_erase<'a>(
+        &'a self,
+        scope: &'a EraseScope,
+        kept: &'a BTreeSet<u64>,
+    ) -> Compiled<'a, Found> {
+        Box::pin(async move {
+            let view = self.zone.view(At::Latest).await?;
+            if let EraseScope::Path(path) = scope {
+                check_path(view, path).await?;
+            }
+            let found = match scope {
+                EraseScope::Path(path) | EraseScope::Entries(path) | EraseScope::History(path) => {
+                    Found::at(view, path, self.zone.revision().await?, kept).await?
                 }
-            } else if let Some(top) = &found.top {
-                let kind = match kind_of(top.dentry.kind)? {
-                    FileKind::Directory => ChangeKind::DirDelete,
-                    _ => ChangeKind::FileDelete,
-                };
-                tx.note(kind, path, top.dentry.ino, top.parent).file_kind = top.dentry.kind;
+                EraseScope::Files(files) => Found::among(view, files).await?,
+            };
+            let mut files = found.files.iter();
+            if let Some((_, open)) = files.find(|(ino, _)| self.zone.handles.is_open(**ino)) {
+                return Err(is_open().with("path", open));
+            }
+            Ok(found)
+        })
+    }
+
+    /// Removes the paths and records the erasure in the operation log. A path that no longer exists is
+    /// recorded as the removal of `last`.
+    async fn remove_to_erase(&self, paths: &[String], last: Option<&Named>) -> Result<Revision> {
+        'attempts: for attempt in 0..ATTEMPTS_MAX {
+            let mut tx = Tx::begin(&self.caller, attempt);
+            for path in paths {
+                let place = tx.resolve(path, false).await?;
+                if place.links.is_empty() && place.found().is_ok() {
+                    let remove = Step::Remove {
+                        path: path.clone(),
+                        options: RemoveOptions {
+                            recursive: true,
+                            ..RemoveOptions::default()
+                        },
+                        only_directory: false,
+                    };
+                    match remove.apply(&mut tx).await {
+                        Err(_) if tx.is_torn() && attempt < TORN_MAX => continue 'attempts,
+                        removed => drop(removed?),
+                    }
+                } else if let Some(top) = last {
+                    let kind = match kind_of(top.dentry.kind)? {
+                        FileKind::Directory => ChangeKind::DirDelete,
+                        _ => ChangeKind::FileDelete,
+                    };
+                    tx.note(kind, path, top.dentry.ino, top.parent).file_kind = top.dentry.kind;
+                }
             }
             // A transaction without any operation is not committed.
             tx.also(Op::Delete(keys::ROOM.into()));
@@ -133,7 +189,7 @@ impl Session {
                 return Ok(committed.revision);
             }
         }
-        Err(contended().with("path", path))
+        Err(contended().with("path", &paths[0]))
     }
 
     async fn empty_all(&self, found: &Found) -> Result<()> {
@@ -184,6 +240,24 @@ impl Session {
 
 fn contended() -> Error {
     Error::conflict("the files kept being changed by other writers; erase the path again")
+}
+
+/// Returns the paths whose removal leaves only the mount points in a directory, and the ways to them.
+async fn removable_in(view: View<'_>, path: &str) -> Result<Vec<String>> {
+    let top = resolve(&view, path, false).await?.found()?.ino;
+    let mounts = view.mounts_in(&[top]).await?;
+    let kept: HashSet<u64> = mounts.into_iter().flat_map(|(_, chain)| chain).collect();
+    let (mut paths, mut pending) = (Vec::new(), vec![(path.to_owned(), top)]);
+    while let Some((directory, ino)) = pending.pop() {
+        for name in names_in(view, ino).await? {
+            let path = path::join(&directory, &name);
+            match view.dentry(ino, &name).await? {
+                Some((dentry, _)) if kept.contains(&dentry.ino) => pending.push((path, dentry.ino)),
+                _ => paths.push(path),
+            }
+        }
+    }
+    Ok(paths)
 }
 
 async fn check_path(view: View<'_>, path: &str) -> Result<()> {

@@ -153,6 +153,42 @@ impl Pasts {
         Ok(past)
     }
 
+    /// Finds the agents' moves of a file, and of each directory while the file was below it.
+    pub(super) async fn former_paths(
+        &mut self,
+        zone: &Shared,
+        file: u64,
+    ) -> Result<Vec<FormerPath>> {
+        let (mut former, mut seen) = (Vec::new(), HashSet::new());
+        let mut pending = vec![(file, Revision::ZERO..FOR_EVER)];
+        while let Some((ino, during)) = pending.pop() {
+            if ino == Ino::ROOT.0 || during.is_empty() || !seen.insert((ino, during.clone())) {
+                continue;
+            }
+            let past = self.of(zone, ino).await?;
+            for (i, location) in past.locations.iter().enumerate() {
+                let since = location.since;
+                let end = past
+                    .locations
+                    .get(i + 1)
+                    .map_or(FOR_EVER, |next| next.since);
+                pending.push((
+                    location.parent,
+                    since.max(during.start)..end.min(during.end),
+                ));
+                if let Some(agent) = location.agent.as_ref().filter(|_| during.contains(&since)) {
+                    let path = self.path_at(zone, file, previous(since)).await?;
+                    former.push(FormerPath {
+                        agent: agent.clone(),
+                        until: if location.is_link { FOR_EVER } else { since },
+                        path,
+                    });
+                }
+            }
+        }
+        Ok(former)
+    }
+
     async fn path_at(
         &mut self,
         zone: &Shared,
@@ -174,9 +210,18 @@ impl Pasts {
     }
 }
 
-/// The policy of a path from which an agent took a file.
-struct FormerPolicy {
+/// A path from which an agent took a file.
+pub(super) struct FormerPath {
     agent: Agent,
+    until: Revision,
+    /// `None` if it is no longer known.
+    pub path: Option<String>,
+}
+
+/// The policy of a [`FormerPath`].
+struct FormerPolicy {
+    /// `None` if the whole subzone was moved.
+    agent: Option<Agent>,
     /// The policy covers the states that began at or before this revision.
     until: Revision,
     limits: Limits,
@@ -207,7 +252,7 @@ impl AgentChanges {
         };
         self.former
             .iter()
-            .filter(|it| row.since <= it.until && writer.as_ref() != Some(&it.agent))
+            .filter(|it| row.since <= it.until && (writer.is_none() || writer != it.agent))
             .map(|it| &it.limits)
             .chain([limits])
             .all(|limits| limits.allow_deleting(row, row.version + newer as u64))
@@ -232,7 +277,7 @@ impl Pass<'_> {
         if rows.iter().any(is_at_stake) {
             self.pasts.begin(self.zone, ino, &path);
             let past = self.pasts.of(self.zone, ino).await?;
-            let former = self.former_policies(ino).await?;
+            let former = self.former_policies(ino, &path).await?;
             if !former.is_empty() || past.versions.keys().any(Option::is_some) {
                 limits.agents = Some(Arc::new(AgentChanges { past, former }));
             }
@@ -240,34 +285,23 @@ impl Pass<'_> {
         Ok(limits)
     }
 
-    /// Finds the agents' moves of a file, and of each directory while the file was below it.
-    async fn former_policies(&mut self, file: u64) -> Result<Vec<FormerPolicy>> {
-        let (mut former, mut seen) = (Vec::new(), HashSet::new());
-        let mut pending = vec![(file, Revision::ZERO..FOR_EVER)];
-        while let Some((ino, during)) = pending.pop() {
-            if ino == Ino::ROOT.0 || during.is_empty() || !seen.insert((ino, during.clone())) {
-                continue;
-            }
-            let past = self.pasts.of(self.zone, ino).await?;
-            for (i, location) in past.locations.iter().enumerate() {
-                let since = location.since;
-                let end = past
-                    .locations
-                    .get(i + 1)
-                    .map_or(FOR_EVER, |next| next.since);
-                pending.push((
-                    location.parent,
-                    since.max(during.start)..end.min(during.end),
-                ));
-                if let Some(agent) = location.agent.as_ref().filter(|_| during.contains(&since)) {
-                    let path = self.pasts.path_at(self.zone, file, previous(since)).await?;
-                    former.push(FormerPolicy {
-                        agent: agent.clone(),
-                        until: if location.is_link { FOR_EVER } else { since },
-                        limits: path.map(|path| self.plan.limits(&path)).unwrap_or_default(),
-                    });
-                }
-            }
+    async fn former_policies(&mut self, file: u64, path: &str) -> Result<Vec<FormerPolicy>> {
+        let (mut former, mut paths) = (Vec::new(), vec![path.to_owned()]);
+        for moved in self.pasts.former_paths(self.zone, file).await? {
+            let limits = moved.path.as_ref().map(|path| self.plan.limits(path));
+            former.push(FormerPolicy {
+                agent: Some(moved.agent),
+                until: moved.until,
+                limits: limits.unwrap_or_default(),
+            });
+            paths.extend(moved.path);
+        }
+        for limits in paths.iter().flat_map(|path| self.plan.former_limits(path)) {
+            former.push(FormerPolicy {
+                agent: None,
+                until: self.plan.moved_at,
+                limits,
+            });
         }
         Ok(former)
     }

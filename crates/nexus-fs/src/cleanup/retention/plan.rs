@@ -3,9 +3,11 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use nexus_api::quoting::literal_glob;
 use nexus_kernel::{Result, Revision, Timestamp};
 
 use super::agents::AgentChanges;
+use super::inherited::UNKNOWN_TOP;
 use super::rows::Row;
 use super::thinning::{Calendar, Kept};
 use super::{RETENTION_DEFAULT, RetentionPolicy};
@@ -20,6 +22,11 @@ pub(super) struct Plan {
     pub held_since: Option<Revision>,
     /// The rules, most specific first.
     rules: Vec<Rule>,
+    /// What precedes a path of this zone in the patterns.
+    top: String,
+    former_tops: Vec<String>,
+    /// The states up to this revision also keep their [former limits](Self::former_limits).
+    pub moved_at: Revision,
 }
 
 /// The history that one policy allows to be deleted.
@@ -65,8 +72,13 @@ struct Rule {
 
 impl Plan {
     pub(super) async fn make(zone: &Shared, now: Timestamp) -> Result<Self> {
-        let mut policies = zone.policies().await?;
-        let has_default = policies.iter().any(|it| it.pattern == RETENTION_DEFAULT);
+        let all = zone.policies_in_force().await?;
+        let (former_tops, moved_at) = (all.former_tops.clone(), Revision(all.moved_at));
+        let (top, mut policies) = (all.top.clone(), all.into_policies());
+        let own_default = literal_glob(&top) + RETENTION_DEFAULT;
+        let has_default = policies
+            .iter()
+            .any(|it| it.pattern == RETENTION_DEFAULT || it.pattern == own_default);
         let mut calendar = Calendar::new(zone, now);
         policies.sort_by_cached_key(|policy| Reverse(specificity(policy)));
         let mut rules = Vec::with_capacity(policies.len());
@@ -97,6 +109,9 @@ impl Plan {
             floor,
             held_since,
             rules,
+            top,
+            former_tops,
+            moved_at,
         })
     }
 
@@ -112,7 +127,21 @@ impl Plan {
 
     /// Returns the limits for a path, which apply in addition to the floor.
     pub(super) fn limits(&self, path: &str) -> Limits {
-        let rule = self.rules.iter().find(|rule| rule.pattern.matches(path));
+        self.limits_below(&self.top, path)
+    }
+
+    /// Returns the limits for a path at each place from which an agent moved this subzone.
+    pub(super) fn former_limits(&self, path: &str) -> Vec<Limits> {
+        let limits = self.former_tops.iter().map(|top| match top.as_str() {
+            UNKNOWN_TOP => Limits::default(),
+            top => self.limits_below(top, path),
+        });
+        limits.collect()
+    }
+
+    fn limits_below(&self, top: &str, path: &str) -> Limits {
+        let path = [top, path].concat();
+        let rule = self.rules.iter().find(|rule| rule.pattern.matches(&path));
         rule.map(|rule| rule.limits.clone()).unwrap_or_default()
     }
 }

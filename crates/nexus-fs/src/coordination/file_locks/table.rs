@@ -72,6 +72,13 @@ pub(super) enum Refused {
 }
 
 impl FileLocks {
+    /// Returns the inodes on which a lock is held.
+    pub(crate) fn locked(&self) -> std::collections::HashSet<u64> {
+        let table = self.0.lock();
+        let held = table.files.iter().filter(|(_, on)| !on.ranges.is_empty());
+        held.map(|((ino, _), _)| ino.0).collect()
+    }
+
     /// Registers a new locker and returns its number.
     pub(super) fn join(&self) -> u64 {
         let mut table = self.0.lock();

@@ -26,6 +26,8 @@ pub(crate) struct OpenFile {
     pub(super) progress: Mutex<Option<Progress>>,
     /// Whether a task is spilling the draft to the store.
     pub(super) spilling: AtomicBool,
+    /// Whether a split has moved the file to another zone.
+    pub(super) has_moved: AtomicBool,
     pub(super) state: Mutex<State>,
     pub(super) reader: ChunkReader,
     /// The draft's memory in bytes, or 0 if there is no draft.
@@ -83,6 +85,7 @@ impl OpenFile {
             changing: Mutex::default(),
             progress: Mutex::default(),
             spilling: AtomicBool::new(false),
+            has_moved: AtomicBool::new(false),
             state: Mutex::default(),
             reader: ChunkReader::default(),
             memory: AtomicUsize::new(0),

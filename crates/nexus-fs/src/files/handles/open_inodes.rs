@@ -19,6 +19,10 @@ pub(crate) struct OpenInodes {
     removal_over: Notify,
     /// The total memory of the drafts of all open files, in bytes.
     drafts: AtomicUsize,
+    /// Read-locked while a file is opened for writing, written or locked. A split write-locks it.
+    pub(super) writes: Arc<tokio::sync::RwLock<()>>,
+    /// Write-locked while a split forbids new subtree leases.
+    pub(super) deferring: Arc<tokio::sync::RwLock<()>>,
 }
 
 #[derive(Default)]
@@ -62,7 +66,8 @@ impl OpenInodes {
 
     pub(crate) fn get(&self, ino: u64) -> Option<Arc<OpenFile>> {
         let inodes = self.inodes.lock();
-        inodes.open.get(&ino).map(|(file, _)| Arc::clone(file))
+        let (file, _) = inodes.open.get(&ino)?;
+        (!file.has_moved.load(Ordering::Acquire)).then(|| Arc::clone(file))
     }
 
     /// Adds a handle. If the inode is being removed, returns a notification to await before looking

@@ -46,7 +46,9 @@ impl Session {
         let (path, chain) = self.caller.permit_inode(Action::Write, top).await?;
         let actions = [Action::Stat, Action::Create, Action::Write, Action::Delete];
         let leases = &self.caller.tree.subtree_leases;
-        let is_granted = !is_forked(top.0)
+        let no_split = self.zone.handles.deferring.try_read();
+        let is_granted = no_split.is_ok()
+            && !is_forked(top.0)
             && path.len() <= PATH_BYTES_MAX
             && self.accepts_deferred_changes()
             && chain[1..]
@@ -72,6 +74,7 @@ impl Session {
             QuotaKind::Bytes | QuotaKind::Storage => quota.available() >= QUOTA_BYTES_MIN,
         };
         self.zone.quotas_of(Ino::ROOT.0).iter().all(is_roomy)
+            && !self.zone.shares_quota()
             && self.caller.interceptor(false).is_none()
     }
 

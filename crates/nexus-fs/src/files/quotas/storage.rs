@@ -2,6 +2,7 @@
 
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
+use nexus_tree::quota::allowances::Allowances;
 use nexus_tree::quota::{DerivedData, Measure};
 
 use crate::zone::Zone;
@@ -12,6 +13,13 @@ impl Zone {
     pub fn impose_storage_quota(&self, bytes: Option<u64>) {
         let meter = &self.shared.quotas.storage;
         meter.change_limits(|limits| limits.imposed = bytes);
+    }
+
+    /// Returns the zone's part in the quotas that span subzones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allowances(&self) -> Allowances<'_> {
+        self.shared.allowances()
     }
 
     /// Counts derived data as part of the zone's storage. `measure` should not hold the zone.

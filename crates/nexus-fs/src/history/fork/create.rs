@@ -9,6 +9,7 @@ use nexus_kernel::{Error, Kind, Op, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
+use super::mounts::mounts_of;
 use crate::forks::in_part;
 use crate::forks::numbers::{PARTS_END, part_of};
 use crate::forks::parts::{PartPair, PartRecord};
@@ -16,7 +17,7 @@ use crate::history::lineage::{Origin, Source, SourceKind};
 use crate::history::log::ChangeKind;
 use crate::keys;
 use crate::path;
-use crate::records::{self, DentryRecord, Pin, kind_code, unreadable};
+use crate::records::{self, DentryRecord, Pin, unreadable};
 use crate::resolve::{End, ResolvedPath};
 use crate::session::Session;
 use crate::steps::{CustomStep, Slot, Step, exists, not_a_directory};
@@ -54,11 +55,24 @@ impl Session {
     /// Returns `WrongType` if `from` is a file, and `LimitExceeded` if more than 1000 forks are
     /// below `from`. Otherwise fails as [`copy`](Self::copy) does.
     pub async fn fork(&self, from: &str, to: &str, options: ForkOptions) -> Result<Changed> {
+        self.fork_with_mounts(from, to, options, Vec::new()).await
+    }
+
+    /// Works like [`fork`](Self::fork), for a caller that itself forks what these mount points lead to.
+    #[doc(hidden)]
+    pub async fn fork_with_mounts(
+        &self,
+        from: &str,
+        to: &str,
+        options: ForkOptions,
+        mounts: Vec<Ino>,
+    ) -> Result<Changed> {
         let durability = options.durability;
         let step = Fork {
             from: from.to_owned(),
             to: to.to_owned(),
             options,
+            mounts,
         };
         let step = Step::Custom(Box::new(step));
         let mut changed = self.caller.run(step, durability).await?;
@@ -73,32 +87,36 @@ struct Fork {
     from: String,
     to: String,
     options: ForkOptions,
+    mounts: Vec<Ino>,
 }
 
 #[async_trait]
 impl CustomStep for Fork {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
-        fork(tx, &self.from, &self.to, &self.options).await?;
+        fork(tx, self).await?;
         Ok(None)
     }
 }
 
-async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> Result<()> {
-    let source = tx.resolve(from, true).await?;
+async fn fork(tx: &mut Tx<'_>, step: &Fork) -> Result<()> {
+    let source = tx.resolve(&step.from, true).await?;
     tx.permit(Action::Read, &source).await?;
-    let target = tx.resolve(to, false).await?;
+    let target = tx.resolve(&step.to, false).await?;
     let permitted = tx.permit(Action::Create, &target).await;
     permitted.map_err(|refusal| with_advice(refusal, &target.path))?;
-    let origin = source.found()?.ino;
+    let DentryRecord { ino: origin, kind } = source.found()?;
     check_readers(tx, &source, &target).await?;
     if source.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&source.path));
     }
-    tx.check_holds_no_mount(&source).await?;
+    let mounts = mounts_of(tx.view(), origin).await?;
+    if mounts.iter().any(|it| !step.mounts.contains(&it.ino)) {
+        tx.check_holds_no_mount(&source).await?;
+    }
     let Slot { parent, name } = match target.end {
         End::Blocked | End::Circle | End::Mount => return Err(target.obstacle()),
         End::Found(_) => return Err(exists(&target.path)),
-        End::Missing(_) => tx.slot(&target, options.parents).await?,
+        End::Missing(_) => tx.slot(&target, step.options.parents).await?,
     };
     // Guard against any directory moving, and any file crossing from one part to another, before
     // the commit.
@@ -118,16 +136,13 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
         parent,
         name: name.clone(),
         time: tx.now.0,
-        owner: tx.caller.actor(),
+        owner: creator(tx, &name),
         depth,
         of: 0,
     };
     tx.tree().expect_fork(&record);
     let root = in_part(number, origin);
-    let dentry = DentryRecord {
-        ino: root,
-        kind: kind_code(FileKind::Directory),
-    };
+    let dentry = DentryRecord { ino: root, kind };
     tx.set_name(parent, &name, Some(dentry)).await?;
     pin_bases(tx, &record).await?;
     tx.also(Op::Put(keys::part(number), records::encode(&record)));
@@ -156,6 +171,27 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
         .old_path = Some(path);
     tx.as_operation("fork", vec![base.0]);
     Ok(())
+}
+
+/// A run fork belongs to the delegator of its creator's key. A guest's key cannot be looked up later, so
+/// its delegator is recorded.
+fn creator(tx: &Tx<'_>, name: &str) -> String {
+    let guest = tx.caller.context.principal.guest();
+    match guest.and_then(|guest| guest.delegation.as_ref()) {
+        Some(chain) if run_forks::is_name(name) => chain.from.actor(),
+        _ => tx.caller.actor(),
+    }
+}
+
+/// Returns the root of the subfork that a part belongs to. Subforks are not inherited, because each would
+/// otherwise contain all earlier ones.
+async fn subfork_root(view: View<'_>, part: u64) -> Result<Option<u64>> {
+    if !view.tree.has_run_forks() || part == 0 {
+        return Ok(None);
+    }
+    let part = view.tree.part(part).await?;
+    let part = part.filter(|it| it.record.parent == Ino::ROOT.0);
+    Ok(part.and_then(|it| run_forks::subfork_of(&it.record.name).map(|_| it.root())))
 }
 
 fn names_run_fork(path: &str) -> bool {
@@ -231,7 +267,8 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
                 .ok_or_else(|| unreadable("name that leads into another fork"))?;
             range.start = next_key(&row.key);
             if !parts.contains(&part) {
-                if !below.has(parent).await? {
+                let is_subfork = parent == Ino::ROOT.0 && subfork_root(view, part).await?.is_some();
+                if is_subfork || !below.has(parent).await? {
                     continue;
                 }
                 parts.push(part);
@@ -267,6 +304,9 @@ impl<'v> DescendantCache<'v> {
                 break *known;
             }
             passed.push(here);
+            if subfork_root(self.view, part_of(here)).await? == Some(here) {
+                break false;
+            }
             match self.view.directory_above(here).await? {
                 Some(above) if passed.len() <= path::DEPTH_MAX => here = above,
                 _ => break false,

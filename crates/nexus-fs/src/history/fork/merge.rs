@@ -195,6 +195,24 @@ impl Session {
         resolutions: &'a [MergeResolution],
     ) -> Compiled<'a, MergeReport> {
         Box::pin(async move {
+            if !self.zone.tree.mounts.is_empty() && !self.mounts_to_fork(fork).await?.is_empty() {
+                let message = "the fork has files in several zones; merge it with `nexus merge`";
+                return Err(Error::unsupported(message).with(nexus_api::ZONE_MOUNT, true));
+            }
+            self.merge_without_mounts(fork, options, resolutions).await
+        })
+    }
+
+    /// Works like [`merge_resolving`](Self::merge_resolving), for a caller that itself merges what the
+    /// fork's mount points lead to.
+    #[doc(hidden)]
+    pub fn merge_without_mounts<'a>(
+        &'a self,
+        fork: &'a str,
+        options: MergeOptions,
+        resolutions: &'a [MergeResolution],
+    ) -> Compiled<'a, MergeReport> {
+        Box::pin(async move {
             let chosen = resolutions::by_path(resolutions)?;
             let mut texts = contents::Texts::default();
             for attempt in 0..ATTEMPTS_MAX {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use nexus_kernel::{Error, Guard, Op, Result, Timestamp};
 use nexus_service_api::Action;
 
+use super::parts::PartChange;
 use super::{
     Expiry, FILE_KIND, NewSnapshot, SNAPSHOT_DESCRIPTION_BYTES_MAX, SNAPSHOT_TAG_BYTES_MAX,
     SNAPSHOT_TAGS_MAX, SnapshotRecord, SnapshotUpdate,
@@ -20,6 +21,12 @@ pub(super) enum SnapshotChange<'c> {
     Create {
         path: &'c str,
         new: NewSnapshot,
+        mounts: &'c [u64],
+    },
+    Part {
+        name: &'c str,
+        time: Timestamp,
+        change: PartChange,
     },
     Update {
         name: &'c str,
@@ -56,7 +63,7 @@ impl SnapshotChange<'_> {
                     Some(Expiry::Never) | None => Ok(()),
                 }
             }
-            Self::Delete { .. } | Self::Expire { .. } => Ok(()),
+            Self::Delete { .. } | Self::Expire { .. } | Self::Part { .. } => Ok(()),
         }
     }
 
@@ -68,7 +75,10 @@ impl SnapshotChange<'_> {
         tx: &mut Tx<'_>,
     ) -> Result<(String, SnapshotRecord)> {
         match self {
-            Self::Create { path, new } => create(tx, path, new).await,
+            Self::Create { path, new, mounts } => create(tx, path, new, mounts).await,
+            Self::Part { name, time, change } => {
+                Ok(((*name).to_owned(), change.apply(tx, name, *time).await?))
+            }
             Self::Update { name, update } => {
                 Ok(((*name).to_owned(), change(session, tx, name, update).await?))
             }
@@ -77,7 +87,11 @@ impl SnapshotChange<'_> {
                 Ok(((*name).to_owned(), delete(tx, name, record)?))
             }
             Self::Expire { name, now } => {
-                let record = writable(session, tx, name, true).await?;
+                let (mut record, written) = session.seen_snapshot(name).await?;
+                match record.part_of {
+                    Some(_) => tx.add_guard(Guard::RevisionIs(keys::snapshot(name), written)),
+                    None => record = writable(session, tx, name, true).await?,
+                }
                 if !record.has_expired(*now) {
                     return Err(Error::conflict(
                         "the snapshot has not expired, because its expiry was changed",
@@ -93,18 +107,26 @@ async fn create(
     tx: &mut Tx<'_>,
     path: &str,
     new: &NewSnapshot,
+    mounts: &[u64],
 ) -> Result<(String, SnapshotRecord)> {
+    if !mounts.is_empty() {
+        tx.ignores_pause();
+    }
     let (path, directory) = tx.writable_directory(path).await?;
     let number = next_number(tx, directory).await?;
     let name = match &new.name {
         Some(name) => name.clone(),
-        None => made_name(directory, number),
+        None if mounts.is_empty() && tx.caller.context.principal.guest().is_none() => {
+            made_name(directory, number)
+        }
+        // The name is used in several zones, whose inode numbers overlap.
+        None => made_name(tx.now.0.unsigned_abs() / 1_000, number),
     };
     let key = keys::snapshot(&name);
     if tx.view().get(&key).await?.is_some() {
         return Err(taken(&name));
     }
-    tx.add_guard(Guard::Absent(key.clone()));
+    tx.add_guard(Guard::Absent(key));
     let record = SnapshotRecord {
         directory,
         number,
@@ -115,10 +137,16 @@ async fn create(
         time: tx.now.0,
         pinned: new.pinned,
         expires: new.expires.map(|time| time.0),
+        mounts: mounts.to_vec(),
         ..SnapshotRecord::default()
     };
-    tx.also(Op::Put(key, records::encode(&record)));
-    let by_number = keys::numbered_snapshot(directory, number);
+    insert(tx, &name, &record);
+    Ok((name, record))
+}
+
+pub(super) fn insert(tx: &mut Tx<'_>, name: &str, record: &SnapshotRecord) {
+    tx.also(Op::Put(keys::snapshot(name), records::encode(record)));
+    let by_number = keys::numbered_snapshot(record.directory, record.number);
     tx.also(Op::Put(by_number, Bytes::copy_from_slice(name.as_bytes())));
     // The revision stamp alone completes the key, because a commit pins its own revision at most
     // once.
@@ -126,12 +154,11 @@ async fn create(
         keys::own_pin(),
         records::encode(&Pin::default()),
     ));
-    note(tx, ChangeKind::SnapshotCreate, &name, &record);
-    Ok((name, record))
+    note(tx, ChangeKind::SnapshotCreate, name, record);
 }
 
 /// Allocates the next snapshot number of a directory.
-async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
+pub(super) async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
     let key = keys::numbered_snapshot(directory, 0);
     let last = tx.read_guarded(key.clone()).await?;
     let number = 1 + last.map_or(0, |last| keys::last_number(&last.bytes));
@@ -148,7 +175,7 @@ async fn writable(
     name: &str,
     shortens: bool,
 ) -> Result<SnapshotRecord> {
-    let (record, written) = session.seen_snapshot(name).await?;
+    let (record, written) = session.listed_snapshot(name).await?;
     session.permit_snapshot(Action::Write, &record).await?;
     let then = tx.view().as_of(record.revision());
     session
@@ -203,17 +230,24 @@ fn delete(tx: &mut Tx<'_>, name: &str, record: SnapshotRecord) -> Result<Snapsho
                 .with("snapshot", name),
         );
     }
+    remove(tx, name, &record);
+    Ok(record)
+}
+
+pub(super) fn remove(tx: &mut Tx<'_>, name: &str, record: &SnapshotRecord) {
     tx.also(Op::Delete(keys::snapshot(name)));
     tx.also(Op::Delete(keys::numbered_snapshot(
         record.directory,
         record.number,
     )));
     tx.also(Op::Delete(keys::pin(record.revision(), "")));
-    note(tx, ChangeKind::SnapshotDelete, name, &record);
-    Ok(record)
+    note(tx, ChangeKind::SnapshotDelete, name, record);
 }
 
 fn note(tx: &mut Tx<'_>, kind: ChangeKind, name: &str, record: &SnapshotRecord) {
+    if record.part_of.is_some() {
+        return;
+    }
     let change = tx.note(kind, &record.path, record.directory, 0);
     change.file_kind = FILE_KIND;
     change.subject = Some(name.to_owned());
@@ -289,7 +323,7 @@ fn check_expiry(expires: Option<Timestamp>, now: Timestamp) -> Result<()> {
     }
 }
 
-fn taken(name: &str) -> Error {
+pub(super) fn taken(name: &str) -> Error {
     Error::already_exists("a snapshot with this name already exists; choose another name")
         .with("snapshot", name)
 }

@@ -31,6 +31,8 @@ pub(super) struct Comparison<'c> {
     pub since: Revision,
     pub selection: Selection,
     extent: Extent<'c>,
+    /// The mount points whose names are not compared.
+    pub kept_mounts: &'c [u64],
     /// The size of the selected paths.
     bytes: usize,
     /// Past directories that have not been compared yet, with their paths. Paths are kept
@@ -44,7 +46,12 @@ pub(super) struct Comparison<'c> {
 }
 
 impl<'c> Comparison<'c> {
-    pub(super) fn new(session: &'c Session, point: Revision, extent: Extent<'c>) -> Self {
+    pub(super) fn new(
+        session: &'c Session,
+        point: Revision,
+        extent: Extent<'c>,
+        kept_mounts: &'c [u64],
+    ) -> Self {
         let at = |at| View {
             tree: &session.zone,
             at,
@@ -61,6 +68,7 @@ impl<'c> Comparison<'c> {
                 ..Selection::default()
             },
             extent,
+            kept_mounts,
             bytes: 0,
             stack: Vec::new(),
             added: Vec::new(),
@@ -244,7 +252,8 @@ impl<'c> Comparison<'c> {
 
     async fn compare(&mut self, dir: u64, path: &str) -> Result<()> {
         let mut was = self.children(self.then, dir).await?;
-        let is = self.children(self.now, dir).await?;
+        let mut is = self.children(self.now, dir).await?;
+        is.retain(|name, now| !self.kept_mounts.contains(&now.ino) || was.remove(name).is_none());
         for (name, dentry) in &is {
             if was.get(name) != Some(dentry) {
                 let path = path::join(path, name);

@@ -21,6 +21,9 @@ use crate::view::{Child, next_key};
 /// The number of rows of a tree read at a time.
 const PAGE: usize = 1_000;
 
+/// An undo cannot see others' work in a fork's subzones, and could not bring it back.
+const HAS_SUBZONES: &str = "this fork has files in several zones; remove it with `nexus rm -r`";
+
 /// An entry that must not be removed with its directory.
 pub(super) struct KeptEntry {
     pub ino: u64,
@@ -65,6 +68,11 @@ impl TreeCheck<'_, '_> {
         };
         if now.directory(ino).await?.found().is_none() {
             return Ok(None);
+        }
+        if !self.is_restore && is_forked(ino) && !self.tx.view().mounts_in(&[ino]).await?.is_empty()
+        {
+            let cause = Cause::explained(None, false, HAS_SUBZONES);
+            return Ok(Some(Problem { ino, cause }));
         }
         let Some(made) = self.made(ino, name) else {
             return Ok(None);

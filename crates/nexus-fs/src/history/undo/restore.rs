@@ -68,6 +68,7 @@ pub(super) struct Restoration {
     pub path: String,
     seeds: Vec<String>,
     pub only_deleted: bool,
+    kept_mounts: Vec<u64>,
     allows_job: bool,
     pub choices: Choices,
 }
@@ -79,6 +80,7 @@ impl Restoration {
             path: path.to_owned(),
             seeds: seeds(path, &options.paths)?,
             only_deleted: false,
+            kept_mounts: Vec::new(),
             allows_job: false,
             choices: Choices {
                 on_conflict: OnConflict::Force,
@@ -99,6 +101,7 @@ impl Restoration {
         let mut request = Self::new(&restore.path, &options)?;
         (request.only_deleted, request.allows_job) = (restore.only_deleted, restore.allow_job);
         request.choices.restore_times = restore.restore_times;
+        request.kept_mounts.clone_from(&restore.kept_mounts);
         Ok(request)
     }
 
@@ -131,7 +134,7 @@ impl Restoration {
         point: Revision,
         extent: Extent<'_>,
     ) -> Result<Selection> {
-        let mut comparison = Comparison::new(session, point, extent);
+        let mut comparison = Comparison::new(session, point, extent, &self.kept_mounts);
         for seed in &self.seeds {
             let above = |other: &String| other != seed && path::is_within(seed, other);
             comparison

@@ -7,12 +7,13 @@ use nexus_kernel::{Result, Revision};
 
 use super::classify::{Classified, ClassifiedInode, Classifier};
 use super::lines::RevertedText;
-use super::rows::Rows;
+use super::rows::{InodeRows, Rows};
 use super::texts::{Stretch, TextHistory, Texts};
 use super::timeline::{Known, Timeline, WriteStatus};
 use super::values::{Contents, Merged};
 use super::work::Work;
 use crate::etag::Etag;
+use crate::history::identity::Identity;
 use crate::session::Session;
 
 impl Work<'_> {
@@ -30,6 +31,10 @@ impl Work<'_> {
             let own = &rows.inodes[ino];
             let is_contested = !inode.contents.conflicts().is_empty();
             if !is_contested || !own.is_file() || discarded.contains(ino) {
+                continue;
+            }
+            // We did not write the lines of a moved file, and its other zone is about to restore them.
+            if is_moved_in(session, classifier, own).await? {
                 continue;
             }
             let contents = own.timeline.side(Contents::of);
@@ -73,6 +78,28 @@ impl ClassifiedInode {
         }
         self.merged = Some(merged);
     }
+}
+
+/// Returns whether we may have moved a file's content here from another zone. A move keeps the
+/// modification time.
+async fn is_moved_in<F: Fn(Revision) -> bool>(
+    session: &Session,
+    classifier: &Classifier<'_, F>,
+    file: &InodeRows,
+) -> Result<bool> {
+    for (by, state) in &file.timeline.writes {
+        if let Some(Known::Is(state)) = state
+            && (classifier.ours)(*by)
+            && state.modified < state.changed
+        {
+            let has_neighbours = state.owner.contains(":@") || !session.zone.tree.mounts.is_empty();
+            let is_copied = file.timeline.before.is_none() && state.modified < state.created;
+            if is_copied && has_neighbours || Identity::new(session).leaves_zone(*by).await? {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 fn is_of(contents: &Contents, text: &[u8]) -> bool {

@@ -30,6 +30,9 @@ impl Comparison<'_> {
                 entry,
                 occupant,
             } = former;
+            if occupant.is_some_and(|it| self.kept_mounts.contains(&it.ino)) {
+                continue;
+            }
             let (ino, mut heir) = (entry.ino, None);
             if occupant == Some(entry) {
                 heir = Some(ino);

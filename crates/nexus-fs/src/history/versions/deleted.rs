@@ -153,7 +153,8 @@ impl Listing<'_> {
             return Ok(None);
         };
         let is_missing = match was.is_dir() {
-            true => !self.identity.is_split(when).await?,
+            _ if self.identity.is_split(when).await? => false,
+            true => true,
             false if was.links > 1 && self.has_other_name(was.ino.0).await? => {
                 self.stat(path, At::Latest).await?.is_none()
             }
@@ -178,6 +179,7 @@ impl Listing<'_> {
             Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::WrongType) => {
                 Ok(None)
             }
+            Err(error) if error.fact(nexus_api::ZONE_MOUNT).is_some() => Ok(None),
             found => none_if(Kind::NotFound, found),
         }
     }

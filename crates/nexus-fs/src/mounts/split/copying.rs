@@ -40,11 +40,10 @@ struct Pass<'a> {
     view: View<'a>,
     /// The path of the directory in the old zone.
     origin: String,
-    /// The entries of the previous pass that this one has not met yet.
-    earlier: BTreeMap<String, Copied>,
-    copied: BTreeMap<String, Copied>,
-    /// For each file with hard links: its first path, and the number of its names not yet met.
-    linked: HashMap<u64, (String, u32)>,
+    /// The entries that the directory has now.
+    found: BTreeMap<String, Copied>,
+    /// For each inode found: its revision then, and the number of its names not yet met.
+    seen: HashMap<u64, (Revision, u32)>,
     outward_links: Vec<String>,
     steps: Vec<Step>,
     metadata_bytes: usize,
@@ -52,25 +51,36 @@ struct Pass<'a> {
 
 #[nexus_macros::compile_once]
 pub(super) async fn copy_changes(split: &mut Split) -> Result<()> {
+    let mut copied = std::mem::take(&mut split.copied);
     let mut pass = Pass {
-        earlier: std::mem::take(&mut split.copied),
         origin: split.from.caller.place_of(Ino(split.top)).await?.0,
         view: split.from.view(At::Latest).await?,
         split,
-        copied: BTreeMap::new(),
-        linked: HashMap::new(),
+        found: BTreeMap::new(),
+        seen: HashMap::new(),
         outward_links: Vec::new(),
         steps: Vec::new(),
         metadata_bytes: 0,
     };
-    pass.run().await?;
-    (split.copied, split.outward_links) = (pass.copied, pass.outward_links);
+    pass.walk().await?;
+    let (from, to) = (&pass.split.from.zone, &pass.split.to.zone);
+    let first_new_ino = nexus_tree::inos::reserve(&*from.metastore).await?.start;
+    to.inos.skip_to(&*to.metastore, first_new_ino).await?;
+    // An inode that has moved must lose its old name first, because it keeps its number.
+    pass.remove_outdated(&mut copied).await?;
+    pass.add_missing(&mut copied).await?;
+    split.outward_links = pass.outward_links;
+    (split.copied, split.first_new_ino) = (copied, first_new_ino);
     Ok(())
+}
+
+fn has_parent(entries: &BTreeMap<String, Copied>, path: &str) -> bool {
+    path::split(path).is_none_or(|(directory, _)| entries.contains_key(directory))
 }
 
 #[nexus_macros::declare_send]
 impl Pass<'_> {
-    async fn run(&mut self) -> Result<()> {
+    async fn walk(&mut self) -> Result<()> {
         let mut directories = Vec::new();
         if self.visit("/".to_owned(), self.split.top).await? {
             directories.push(("/".to_owned(), self.split.top));
@@ -86,16 +96,14 @@ impl Pass<'_> {
                 }
             }
         }
-        while let Some((path, _)) = self.earlier.pop_first() {
-            self.remove(&path).await?;
+        let mut files = self.found.iter().filter(|(_, it)| !it.is_dir);
+        match files.find(|(_, it)| self.seen[&it.ino].1 > 0) {
+            Some((path, _)) => Err(self.refusal("a file that has a hard link outside it", path)),
+            None => Ok(()),
         }
-        if let Some((path, _)) = self.linked.values().find(|(_, unseen)| *unseen > 0) {
-            return Err(self.refusal("a file that has a hard link outside it", path));
-        }
-        self.commit().await
     }
 
-    /// Copies an entry unless it is unchanged. Returns whether it is a directory.
+    /// Notes an entry. Returns whether it is a directory whose entries must be visited.
     async fn visit(&mut self, path: String, ino: u64) -> Result<bool> {
         // The entry may have been removed since its name was read.
         let Some(inode) = self.view.inode(ino).await? else {
@@ -103,29 +111,79 @@ impl Pass<'_> {
         };
         let record = &inode.record;
         self.check(&path, ino, record)?;
+        let is_dir = record.is_dir();
+        // A directory that moves during the pass can be met twice.
+        if is_dir && self.seen.contains_key(&ino) {
+            return Ok(false);
+        }
+        let first = (inode.revision, record.links);
+        let (revision, unseen) = self.seen.entry(ino).or_insert(first);
+        *unseen = unseen.saturating_sub(1);
         let now = Copied {
             ino,
-            revision: inode.revision,
-            is_dir: record.is_dir(),
+            revision: *revision,
+            is_dir,
         };
-        let first_name = self.first_name(&path, ino, record);
-        let target = self.link_target(&path, record);
-        let before = self.earlier.remove(&path);
-        if before != Some(now) {
-            if before.is_some_and(|before| !(before.is_dir && now.is_dir)) {
-                self.remove(&path).await?;
+        if let Some((_, true)) = self.link_target(&path, record) {
+            self.outward_links.push(path.clone());
+        }
+        self.found.insert(path, now);
+        Ok(is_dir)
+    }
+
+    /// Removes the copies of what has gone or moved, and of the files that have changed.
+    async fn remove_outdated(&mut self, copied: &mut BTreeMap<String, Copied>) -> Result<()> {
+        let mut outdated = Vec::new();
+        for (path, before) in std::mem::take(copied) {
+            let is_same = |now: &Copied| *now == before || (now.is_dir && now.ino == before.ino);
+            if has_parent(copied, &path) && self.found.get(&path).is_some_and(is_same) {
+                copied.insert(path, before);
+            } else {
+                outdated.push(path);
             }
-            let step = match first_name {
+        }
+        // A recursive removal would free the inode numbers only later.
+        while let Some(path) = outdated.pop() {
+            self.push(Step::Remove {
+                path,
+                options: RemoveOptions::default(),
+                only_directory: false,
+            })
+            .await?;
+        }
+        self.commit().await
+    }
+
+    async fn add_missing(&mut self, copied: &mut BTreeMap<String, Copied>) -> Result<()> {
+        let mut missing = std::mem::take(&mut self.found);
+        missing.retain(|path, now| copied.get(path) != Some(&*now));
+        let mut names: HashMap<u64, Option<String>> = missing
+            .values()
+            .filter(|it| !it.is_dir)
+            .map(|it| (it.ino, None))
+            .collect();
+        for (path, present) in copied.iter() {
+            if let Some(name) = names.get_mut(&present.ino) {
+                *name = Some(path.clone());
+            }
+        }
+        for (path, now) in missing {
+            let inode = self.view.inode(now.ino).await?;
+            let Some(inode) = inode.filter(|_| has_parent(copied, &path)) else {
+                continue;
+            };
+            let name = names.get_mut(&now.ino);
+            let step = match name.and_then(|name| name.replace(path.clone())) {
                 Some(existing) => Step::HardLink {
                     existing,
                     path: path.clone(),
                 },
-                None => self.copy_step(&path, ino, &inode, target).await?,
+                None => self.copy_step(&path, now.ino, &inode).await?,
             };
             self.push(step).await?;
+            copied.insert(path, now);
         }
-        self.copied.insert(path, now);
-        Ok(now.is_dir)
+        self.commit().await
     }
 
     fn check(&self, path: &str, ino: u64, record: &InodeRecord) -> Result<()> {
@@ -139,7 +197,7 @@ impl Pass<'_> {
         if record.external.is_some() || stores.is_some_and(|stores| stores.holds(ino)) {
             return Err(self.refusal("an attached store", path));
         }
-        if self.copied.len() > ENTRIES_MAX {
+        if self.found.len() > ENTRIES_MAX {
             return Err(Error::limit(
                 "the directory has too many entries; split its subdirectories",
             )
@@ -155,41 +213,22 @@ impl Pass<'_> {
         .with("path", [&self.origin, path].concat())
     }
 
-    /// Counts a name of a file with hard links, and returns its first name if this is a later one.
-    fn first_name(&mut self, path: &str, ino: u64, record: &InodeRecord) -> Option<String> {
-        if record.is_dir() || record.links < 2 {
-            return None;
-        }
-        let new = || (path.to_owned(), record.links);
-        let (first, unseen) = self.linked.entry(ino).or_insert_with(new);
-        *unseen = unseen.saturating_sub(1);
-        (first != path).then(|| first.clone())
-    }
-
-    /// Returns the target that a symbolic link gets in the new zone. An absolute target inside the
-    /// directory becomes relative, so that it leads to the same file from every tree.
-    fn link_target(&mut self, path: &str, record: &InodeRecord) -> Option<String> {
+    /// Returns the target that a symbolic link gets in the new zone, and whether it is outside. An
+    /// absolute target inside the directory becomes relative, so that it works from every tree.
+    fn link_target(&self, path: &str, record: &InodeRecord) -> Option<(String, bool)> {
         if record.file_kind() != FileKind::Symlink {
             return None;
         }
         let target = String::from_utf8_lossy(&record.inline).into_owned();
         let (directory, _) = path::split(path)?;
         if let Some(inside) = nexus_api::path::below(&target, &self.origin) {
-            return Some(nexus_api::path::relative(directory, inside));
+            return Some((nexus_api::path::relative(directory, inside), false));
         }
-        if target.starts_with('/') || path::leaves_root(directory, &target) {
-            self.outward_links.push(path.to_owned());
-        }
-        Some(target)
+        let is_outside = target.starts_with('/') || path::leaves_root(directory, &target);
+        Some((target, is_outside))
     }
 
-    async fn copy_step(
-        &mut self,
-        path: &str,
-        ino: u64,
-        inode: &CachedInode,
-        target: Option<String>,
-    ) -> Result<Step> {
+    async fn copy_step(&mut self, path: &str, ino: u64, inode: &CachedInode) -> Result<Step> {
         let (original, store) = (&inode.record, &self.split.to.zone.content);
         let rename = |actor: &str| match actor {
             "" => String::new(),
@@ -197,7 +236,7 @@ impl Pass<'_> {
         };
         let mut record = InodeRecord {
             kind: original.kind,
-            version: original.version.min(1),
+            version: original.version,
             mode: original.mode,
             uid: original.uid,
             gid: original.gid,
@@ -211,7 +250,7 @@ impl Pass<'_> {
             ..InodeRecord::default()
         };
         let mut content = None;
-        if let Some(target) = target {
+        if let Some((target, _)) = self.link_target(path, original) {
             let etag = Etag::of(store.algorithm(), target.as_bytes());
             record.etag = Bytes::copy_from_slice(&etag.to_bytes());
             (record.size, record.inline) = (target.len() as u64, target.into());
@@ -226,29 +265,11 @@ impl Pass<'_> {
             .sum::<usize>();
         Ok(Step::Custom(Box::new(PutEntry {
             path: path.to_owned(),
+            ino,
             record,
             content,
             metadata,
         })))
-    }
-
-    /// Removes a path of the new zone, with everything below it.
-    async fn remove(&mut self, path: &str) -> Result<()> {
-        // `0` is the character after the slash.
-        let below = self
-            .earlier
-            .extract_if(format!("{path}/")..format!("{path}0"), |_, _| true);
-        below.for_each(drop);
-        let options = RemoveOptions {
-            recursive: true,
-            ..RemoveOptions::default()
-        };
-        self.push(Step::Remove {
-            path: path.to_owned(),
-            options,
-            only_directory: false,
-        })
-        .await
     }
 
     async fn push(&mut self, step: Step) -> Result<()> {
@@ -267,9 +288,14 @@ impl Pass<'_> {
     }
 }
 
+fn disturbed() -> Error {
+    Error::conflict("the new zone has files that the split did not expect there; split again")
+}
+
 /// Creates an entry with all its attributes, or sets those of an existing directory.
 struct PutEntry {
     path: String,
+    ino: u64,
     record: InodeRecord,
     content: Option<Stored>,
     metadata: BTreeMap<String, Bytes>,
@@ -281,6 +307,9 @@ impl CustomStep for PutEntry {
         let place = tx.resolve(&self.path, false).await?;
         let mut record = self.record.clone();
         let (ino, parent, kind) = if let End::Found(dentry) = place.end {
+            if !record.is_dir() || ![self.ino, Ino::ROOT.0].contains(&dentry.ino) {
+                return Err(disturbed());
+            }
             let present = tx.inode_mut(dentry.ino).await?;
             let parent = present.parent;
             (record.parent, record.name) = (parent, present.name.clone());
@@ -302,8 +331,10 @@ impl CustomStep for PutEntry {
                 FileKind::Directory => ChangeKind::DirCreate,
                 FileKind::Symlink => ChangeKind::SymlinkCreate,
             };
-            let ino = tx.new_ino(parent).await?;
-            (tx.create_named(ino, record).await?, parent, kind)
+            if tx.view().inode(self.ino).await?.is_some() {
+                return Err(disturbed());
+            }
+            (tx.create_named(self.ino, record).await?, parent, kind)
         };
         for (key, value) in &self.metadata {
             tx.set_metadata(ino, key, Some(value.clone())).await?;

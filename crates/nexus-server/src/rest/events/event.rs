@@ -77,16 +77,23 @@ impl<'a> Event<'a> {
     }
 }
 
+/// A split deletes and creates nothing that a reader of paths can see.
+fn shown(records: &[Record]) -> impl Iterator<Item = &Record> {
+    records
+        .iter()
+        .filter(|it| it.operation.as_deref() != Some(Record::SPLIT))
+}
+
 /// Returns the events of a batch.
 fn events<'a>(records: &'a [Record], zone: &'a str) -> impl Iterator<Item = Event<'a>> {
-    records.iter().flat_map(move |record| {
+    shown(records).flat_map(move |record| {
         let event = move |change| Event::new(record, change, zone);
         record.changes.iter().map(event)
     })
 }
 
 fn count(records: &[Record]) -> usize {
-    records.iter().map(|record| record.changes.len()).sum()
+    shown(records).map(|record| record.changes.len()).sum()
 }
 
 fn buffer(records: &[Record]) -> Vec<u8> {

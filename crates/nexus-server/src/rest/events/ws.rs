@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::extract::Extension;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use http::HeaderMap;
 use nexus_dispatch::requests::Feed;
 use nexus_kernel::{Error, Kind, Result};
@@ -58,11 +58,12 @@ pub(in crate::rest) async fn events_ws(
     if params.wait.is_some() || params.limit.is_some() {
         return Err(Error::invalid("wait and limit apply only to long polling; omit them").into());
     }
-    let feed = open(&zone, params, &headers).await?;
+    let (left_out, feed) = open(zone, params, &headers).await?;
     let upgrade = upgrade
         .max_message_size(INCOMING_BYTES_MAX)
         .max_write_buffer_size(OUTGOING_BYTES_MAX);
-    Ok(upgrade.on_upgrade(move |socket| serve(socket, feed, shared)))
+    let answer = upgrade.on_upgrade(move |socket| serve(socket, feed, shared));
+    Ok((left_out, answer).into_response())
 }
 
 async fn serve(mut socket: WebSocket, feed: Box<dyn Feed>, shared: Shared) {

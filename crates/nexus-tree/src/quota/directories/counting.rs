@@ -44,7 +44,7 @@ impl Tree {
         for (dir, meter) in &quotas.marks().meters {
             turn.freeze([*dir].into()).await;
             let held = self.load_of(*dir).await?;
-            meter.state.lock().1 = held;
+            meter.state.lock().held = held;
         }
         Ok(())
     }

@@ -41,7 +41,7 @@ pub(super) struct Skipped {
     why: &'static str,
 }
 
-fn remainder(path: Option<String>, message: String) -> UndoRemainder {
+pub(super) fn remainder(path: Option<String>, message: String) -> UndoRemainder {
     UndoRemainder {
         path,
         cause: CAUSE.to_owned(),
@@ -49,7 +49,7 @@ fn remainder(path: Option<String>, message: String) -> UndoRemainder {
     }
 }
 
-fn unchecked(zone: &str, error: &Error) -> String {
+pub(super) fn unchecked(zone: &str, error: &Error) -> String {
     format!(
         "{zone} could not be checked for work to undo: {}",
         error.message()

@@ -71,6 +71,7 @@ impl Plan {
         texts: &mut Texts,
     ) -> Result<Self> {
         let mut differences = differences(session, sides).await?;
+        check_not_split_off(sides, &differences).await?;
         let count = differences.len();
         let mut planner = Planner {
             tx,
@@ -112,7 +113,7 @@ impl Plan {
     }
 
     /// Checks that the report reveals no hidden path. Write permission is checked by the steps of
-    /// the merge.
+    /// the merge, and also here if the target is not writable, so that no other zone is merged first.
     async fn check_visible(&self, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<()> {
         let mut paths: Vec<&String> = self.conflicts.iter().map(|one| &one.path).collect();
         paths.extend(&self.backups);
@@ -120,9 +121,13 @@ impl Plan {
             paths.push(&change.path);
             paths.extend(&change.old_path);
         }
+        let needed = match sides.target.is_writable {
+            true => Action::Read,
+            false => Action::Write,
+        };
         for path in paths {
             let place = tx.resolve(path, false).await?;
-            let permitted = tx.permit(Action::Read, &place).await;
+            let permitted = tx.permit(needed, &place).await;
             permitted.map_err(|error| match error.kind() {
                 Kind::NotFound | Kind::PermissionDenied => reaches_hidden(sides),
                 _ => error,
@@ -173,6 +178,30 @@ impl Plan {
         });
         decidable && strategy == MergeStrategy::Theirs
     }
+}
+
+/// Refuses changes below a directory of the target that has since become a zone. They would look like
+/// changes to removed files, which a merge may drop.
+async fn check_not_split_off(sides: &Sides<'_>, changes: &[TreeChange]) -> Result<()> {
+    use nexus_api::path::{below, join};
+    for (point, _) in sides.view.mounts_in(&[sides.target.ino]).await? {
+        let directory = join(
+            &sides.fork_path,
+            below(&point, &sides.target.path).unwrap_or_default(),
+        );
+        let is_inside = |path: &String| below(path, &directory).is_some_and(|it| !it.is_empty());
+        if changes
+            .iter()
+            .any(|it| is_inside(&it.path) || it.old_path.iter().any(is_inside))
+        {
+            return Err(Error::conflict(
+                "the fork has changes in a directory that became a zone after the fork was made, so \
+                 nothing was merged; list the changes with `nexus diff`, and copy them with `nexus cp`",
+            )
+            .with("path", directory));
+        }
+    }
+    Ok(())
 }
 
 fn reaches_hidden(sides: &Sides<'_>) -> Error {

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use nexus_api::run_forks::subfork_of;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::Action;
+use nexus_service_api::helpers::is_permitted;
 
 use super::history::{MergeHistory, Outcome};
 use crate::forks::{Part, part_of};
@@ -23,6 +25,8 @@ pub(super) struct Target {
     chain: Vec<u64>,
     /// The target's part, if the target is another fork of the same origin.
     pub sibling: Option<Arc<Part>>,
+    /// Whether the caller may write to the directory itself, which only a subfork does not require.
+    pub is_writable: bool,
 }
 
 pub(super) struct Sides<'a> {
@@ -49,17 +53,27 @@ impl<'a> Sides<'a> {
         into: Option<&str>,
     ) -> Result<Self> {
         let place = tx.resolve(fork, true).await?;
-        tx.permit(Action::Read, &place).await?;
+        // A subzone's root is only an inner directory of the whole merge, so it needs no role of its own.
+        let is_subfork = into.is_some()
+            && tx.caller.context.principal.guest().is_some()
+            && tx.tree().authorizer.guards_run_forks()
+            && subfork_of(&place.path).is_some()
+            && place.chain.len() == 2;
+        let (on_fork, on_target) = match is_subfork {
+            true => (Action::Stat, Action::Stat),
+            false => (Action::Read, Action::Write),
+        };
+        tx.permit(on_fork, &place).await?;
         let reads_all = tx.permit_below(Action::Read, &place).await;
         let part = root_of(tx, &place).await?;
-        let target = find_target(tx, &part, into).await?;
+        let target = find_target(tx, &part, into, on_target).await?;
         let writes_all = tx
             .caller
             .permit_below(Action::Write, &target.path, &target.chain);
         let may_be_partial = part.record.is_run_fork() && tx.tree().authorizer.guards_run_forks();
         let is_partial = match reads_all.and(writes_all.await) {
             Err(error) if may_be_partial && error.kind() == Kind::PermissionDenied => true,
-            permitted => permitted.map(|()| false)?,
+            permitted => permitted.map(|()| !target.is_writable)?,
         };
         let view = tx.view();
         Ok(Self {
@@ -125,14 +139,19 @@ async fn root_of(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<Arc<Part>> {
     })
 }
 
-async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result<Target> {
+async fn find_target(
+    tx: &mut Tx<'_>,
+    part: &Part,
+    into: Option<&str>,
+    needed: Action,
+) -> Result<Target> {
     let origin = part.record.origin;
     let path = match into {
         Some(into) => into.to_owned(),
         None => path_of_origin(tx, origin).await?,
     };
     let place = tx.resolve(&path, true).await?;
-    let permitted = tx.permit(Action::Write, &place).await;
+    let permitted = tx.permit(needed, &place).await;
     permitted.map_err(|error| match (error.kind(), into) {
         // The origin's path may be hidden from the caller, so the error must not include it.
         (Kind::PermissionDenied | Kind::NotFound, None) => {
@@ -160,7 +179,10 @@ async fn find_target(tx: &mut Tx<'_>, part: &Part, into: Option<&str>) -> Result
         });
         Some(related.ok_or_else(unrelated)?)
     };
+    let is_writable =
+        needed == Action::Write || is_permitted(tx.permit(Action::Write, &place).await)?;
     Ok(Target {
+        is_writable,
         chain: place.chain.to_vec(),
         path: place.path.into_owned(),
         ino,
@@ -172,8 +194,8 @@ async fn path_of_origin(tx: &Tx<'_>, origin: u64) -> Result<String> {
     let found = tx.view().path_of(origin).await?;
     let (path, _) = found.ok_or_else(|| {
         Error::not_found(
-            "the directory that was forked no longer exists; name another fork of it to \
-             merge into",
+            "the directory that was forked no longer exists, or has since become a zone; name \
+             another fork of it to merge into, or copy the changed files",
         )
     })?;
     Ok(path)

@@ -1,23 +1,29 @@
-//! Collects how far the changes of one protocol message have been replicated.
+//! Collects what a protocol reports beside its response: how far the changes have been replicated, and
+//! which mounts were left out.
 
 use std::sync::{Arc, OnceLock};
 
-use nexus_api::{BatchChanged, Changed, Edited, MergedWrite, ReplicationLevel, Right, UndoReport};
+use nexus_api::{
+    AtMount, BatchChanged, Changed, Edited, MergedWrite, ReplicationLevel, Right, UndoReport,
+};
 
 use crate::requests::Upload;
-use crate::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher};
+use crate::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, LeftOut};
 
-/// A dispatcher that notes the replication level in the responses that pass through it.
-pub struct ReplicationNote {
+/// A dispatcher that takes notes on the responses that pass through it.
+pub struct Notes {
     inner: Arc<dyn Dispatcher>,
     level: OnceLock<ReplicationLevel>,
+    /// The mount points whose zones a response did not include.
+    pub left_out: LeftOut,
 }
 
-impl ReplicationNote {
+impl Notes {
     pub(crate) fn new(inner: Arc<dyn Dispatcher>) -> Self {
         Self {
             inner,
             level: OnceLock::new(),
+            left_out: LeftOut::default(),
         }
     }
 
@@ -28,9 +34,10 @@ impl ReplicationNote {
     }
 }
 
-impl Dispatcher for ReplicationNote {
+impl Dispatcher for Notes {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
-        if request.row.right == Right::Read {
+        let is_whole = matches!(request.policy.at_mount, AtMount::Stays | AtMount::Crosses);
+        if request.row.right == Right::Read && is_whole {
             return self.inner.dispatch(caller, request);
         }
         Box::pin(async move {
@@ -40,6 +47,7 @@ impl Dispatcher for ReplicationNote {
                     self.level.get_or_init(|| level);
                 }
             });
+            self.left_out.extend(answer.left_out.iter().cloned());
             Ok(answer)
         })
     }

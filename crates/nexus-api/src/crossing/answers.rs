@@ -2,41 +2,51 @@
 
 use std::sync::Arc;
 
-use futures::stream::{self, BoxStream, StreamExt};
-use nexus_api::*;
-use nexus_dispatch::requests::{Content, Feed, FileBytes, Raw};
-use nexus_kernel::Result;
-use nexus_types::objects;
+use nexus_kernel::{Error, Result};
 
-use crate::mounts::feeds;
-use crate::mounts::mapping::{Mapping, Side};
+use crate::*;
+
+/// One side of a mount, which translates what a response says for the caller.
+pub trait Rewriter: Send + std::marker::Sync {
+    /// Returns the mounted directory's path as the caller writes it.
+    fn outer(&self) -> &str;
+    /// Returns the mounted directory's path as the response has it.
+    fn inner(&self) -> &str;
+    /// Returns the inode of the mount point, on the side that has it.
+    fn point(&self) -> Option<u64>;
+    /// Returns whether the response goes to another cluster.
+    fn is_for_peer(&self) -> bool;
+    /// Rewrites a path. Returns `false`, and leaves it, if it is not in the directory.
+    fn try_path(&self, path: &mut String) -> Result<bool>;
+    /// Rewrites the paths in the header of a diff.
+    fn diff(&self, text: &mut String);
+    /// Rewrites the nearest restricted directory. For guests, the mounted directory always is one.
+    fn restriction(&self, path: &mut Option<String>) -> Result<()>;
+    /// Rewrites `kind:id`.
+    fn name(&self, name: &mut String);
+    /// Rewrites the paths and names in an error.
+    fn error(&self, error: Error) -> Error;
+
+    /// Rewrites a path. A path above the directory becomes the directory itself.
+    fn path(&self, path: &mut String) -> Result<()> {
+        if !self.try_path(path)? {
+            self.outer().clone_into(path);
+        }
+        Ok(())
+    }
+
+    /// Rewrites a lock's `ino:N` to `ino:N@POINT`, so that it can be sent again.
+    fn resource(&self, resource: &mut String) {
+        if let Some(point) = self.point() {
+            *resource = format!("{resource}@{point}");
+        }
+    }
+}
 
 /// A response, or a part of one, that contains paths or names.
-pub(crate) trait Outward {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()>;
-}
-
-/// A field that holds any number of texts.
-trait Texts {
-    fn texts(&mut self) -> &mut [String];
-}
-
-impl Texts for String {
-    fn texts(&mut self) -> &mut [String] {
-        std::slice::from_mut(self)
-    }
-}
-
-impl Texts for Option<String> {
-    fn texts(&mut self) -> &mut [String] {
-        self.as_mut_slice()
-    }
-}
-
-impl Texts for Vec<String> {
-    fn texts(&mut self) -> &mut [String] {
-        self
-    }
+pub trait Outward {
+    /// Rewrites them for the caller.
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()>;
 }
 
 /// Implements [`Outward`] for structs. Each field is marked as holding a `path`, a `name`, a lock's
@@ -44,17 +54,22 @@ impl Texts for Vec<String> {
 /// `part` of a response. A `private` field is cleared for peers. An optional path that is `inside` is
 /// cleared if it lies outside the mounted directory. A `zone` is a path that an earlier release leaves
 /// empty for `/`.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! outward {
     ($($type:ty { $($kind:ident $field:ident),* })*) => {$(
-        impl Outward for $type {
-            fn outward(&mut self, _mapping: &Arc<Mapping>) -> Result<()> {
-                $(outward!(@$kind _mapping self.$field);)*
+        impl $crate::crossing::Outward for $type {
+            fn outward(
+                &mut self,
+                _mapping: &std::sync::Arc<dyn $crate::crossing::Rewriter>,
+            ) -> nexus_kernel::Result<()> {
+                $($crate::outward!(@$kind _mapping self.$field);)*
                 Ok(())
             }
         }
     )*};
     (@path $mapping:ident $field:expr) => {
-        $field.texts().iter_mut().try_for_each(|path| $mapping.path(path))?
+        $crate::crossing::Texts::texts(&mut $field).iter_mut().try_for_each(|path| $mapping.path(path))?
     };
     (@inside $mapping:ident $field:expr) => {
         if let Some(path) = &mut $field && !$mapping.try_path(path)? {
@@ -63,17 +78,17 @@ macro_rules! outward {
     };
     (@zone $mapping:ident $field:expr) => {
         match $field.is_empty() {
-            true => $field.clone_from(&$mapping.outer),
+            true => $mapping.outer().clone_into(&mut $field),
             false => $mapping.path(&mut $field)?,
         }
     };
     (@name $mapping:ident $field:expr) => {
-        $field.texts().iter_mut().for_each(|name| $mapping.name(name))
+        $crate::crossing::Texts::texts(&mut $field).iter_mut().for_each(|name| $mapping.name(name))
     };
     (@resource $mapping:ident $field:expr) => { $mapping.resource(&mut $field) };
     (@diff $mapping:ident $field:expr) => { $mapping.diff(&mut $field) };
     (@guests $mapping:ident $field:expr) => { $mapping.restriction(&mut $field)? };
-    (@part $mapping:ident $field:expr) => { $field.outward($mapping)? };
+    (@part $mapping:ident $field:expr) => { $crate::crossing::Outward::outward(&mut $field, $mapping)? };
     (@private $mapping:ident $field:expr) => {
         if $mapping.is_for_peer() {
             $field.clear();
@@ -95,7 +110,6 @@ outward! {
     MergedWrite { part changed }
     BatchChanged { part changes }
     Edited { diff diff, part stat }
-    FileBytes { part stat }
     Version { name author }
     Save { name author, inside path }
     ConflictPage { part conflicts }
@@ -148,29 +162,28 @@ outward! {
     FileText {}
     MemorySource { name by }
     () {}
-    objects::Object { name owner }
-    objects::OpenedObject { part object }
-    objects::UploadName {}
-    objects::Multipart {}
-    objects::Part {}
     u64 {}
-    crate::transactions::Destination {}
 }
 
-/// Implements [`Outward`] for the two types of log record. A change from before the mounted
+/// Implements [`Outward`] for a type of log record. A change from before the mounted
 /// directory was moved has a path outside it, and is left out.
-macro_rules! records {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! outward_record {
     ($($type:ty),*) => {$(
-        impl Outward for $type {
-            fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
-                outward!(@name mapping self.actor);
-                outward!(@name mapping self.on_behalf_of);
+        impl $crate::crossing::Outward for $type {
+            fn outward(
+                &mut self,
+                mapping: &std::sync::Arc<dyn $crate::crossing::Rewriter>,
+            ) -> nexus_kernel::Result<()> {
+                $crate::outward!(@name mapping self.actor);
+                $crate::outward!(@name mapping self.on_behalf_of);
                 for mut change in std::mem::take(&mut self.changes) {
                     if let Some(old) = &mut change.old_path && !mapping.try_path(old)? {
                         change.old_path = None;
                     }
                     if mapping.try_path(&mut change.path)? {
-                        change.lease.outward(mapping)?;
+                        $crate::outward!(@part mapping change.lease);
                         self.changes.push(change);
                     }
                 }
@@ -180,57 +193,10 @@ macro_rules! records {
     )*};
 }
 
-records!(Record, nexus_types::Record);
-
-impl Outward for objects::ObjectPage {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
-        self.entries
-            .iter_mut()
-            .try_for_each(|entry| entry.1.outward(mapping))
-    }
-}
-
-impl Outward for objects::DeletedObjects {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
-        let results = std::mem::take(&mut self.0).into_iter();
-        self.0 = results
-            .map(|it| it.map_err(|error| mapping.error(error)))
-            .collect();
-        Ok(())
-    }
-}
-
-/// Both sides of a mount drop what may not cross it. Notes are bounded, because models read them.
-impl Outward for Recollection {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
-        const NOTES_MAX: usize = 20;
-        const NOTE_BYTES_MAX: usize = 500;
-        for mut memory in std::mem::take(&mut self.memories) {
-            if memory.scope == MemoryScope::Global
-                && memory.state == MemoryState::Active
-                && mapping.try_path(&mut memory.path)?
-            {
-                memory
-                    .superseded_by
-                    .take_if(|path| !mapping.try_path(path).unwrap_or(false));
-                memory.sources.outward(mapping)?;
-                memory.mount = None;
-                self.memories.push(memory);
-            }
-        }
-        self.missing.truncate(NOTES_MAX);
-        for note in &mut self.missing {
-            if let Some((before, after)) = note.split_once(mapping.inner.as_str()) {
-                *note = format!("{before}/{}", after.strip_prefix('/').unwrap_or(after));
-            }
-            note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
-        }
-        Ok(())
-    }
-}
+outward_record!(Record);
 
 impl Outward for DeletionPage {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()> {
         for mut deletion in std::mem::take(&mut self.deletions) {
             if mapping.try_path(&mut deletion.path)? {
                 mapping.name(&mut deletion.actor);
@@ -242,7 +208,7 @@ impl Outward for DeletionPage {
 }
 
 impl Outward for LogPage {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()> {
         self.records.outward(mapping)?;
         self.records.retain(|record| !record.changes.is_empty());
         Ok(())
@@ -250,7 +216,7 @@ impl Outward for LogPage {
 }
 
 impl Outward for LineageSource {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()> {
         match self {
             Self::File(file) => file.outward(mapping),
             Self::External(_) => Ok(()),
@@ -259,66 +225,29 @@ impl Outward for LineageSource {
 }
 
 impl Outward for ZoneMount {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()> {
         outward!(@private mapping self.source);
-        if let Side::MountPoint { ino: Some(ino), .. } = mapping.side {
+        if let Some(ino) = mapping.point() {
             self.via.insert(0, ino);
         }
         mapping.path(&mut self.path)
     }
 }
 
-impl Outward for Content {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
-        let body = std::mem::replace(&mut self.body, Box::pin(stream::empty()));
-        let kept = Arc::clone(mapping);
-        self.body = Box::pin(body.map(move |piece| piece.map_err(|error| kept.error(error))));
-        self.stat.outward(mapping)
-    }
-}
-
-impl Outward for Box<dyn Feed> {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
-        let mapping = Arc::clone(mapping);
-        feeds::rewrite(self, move |record| record.outward(&mapping));
-        Ok(())
-    }
-}
-
-/// The messages of FUSE mounts hold inode numbers and single names, but no paths.
-impl<M> Outward for Raw<M> {
-    fn outward(&mut self, _: &Arc<Mapping>) -> Result<()> {
-        Ok(())
-    }
-}
-
-impl<T: Outward + Send + 'static> Outward for BoxStream<'static, Result<T>> {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
-        let items = std::mem::replace(self, stream::pending().boxed());
-        let mapping = Arc::clone(mapping);
-        let rewrite = move |item: Result<T>| {
-            let mut item = item.map_err(|error| mapping.error(error))?;
-            item.outward(&mapping).map(|()| item)
-        };
-        *self = items.map(rewrite).boxed();
-        Ok(())
-    }
-}
-
 impl<T: Outward> Outward for Option<T> {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()> {
         self.as_mut().map_or(Ok(()), |part| part.outward(mapping))
     }
 }
 
 impl<T: Outward> Outward for Vec<T> {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()> {
         self.iter_mut().try_for_each(|part| part.outward(mapping))
     }
 }
 
 impl<T: Outward, U: Outward> Outward for (T, U) {
-    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+    fn outward(&mut self, mapping: &Arc<dyn Rewriter>) -> Result<()> {
         self.0.outward(mapping)?;
         self.1.outward(mapping)
     }

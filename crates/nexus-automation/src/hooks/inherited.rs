@@ -1,0 +1,245 @@
+//! The hooks that a subzone follows. It stores only when each is called, and passes the call up to the
+//! zone in which the hook was added. Secrets, code and counters stay there.
+
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::{Context, HookCall, Service, Verdict, guest};
+use nexus_services::register::Registered;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::table::{ACTIONS, Hook, Target};
+use super::{Hooks, Rule};
+
+const ROW: &str = "parent";
+
+/// Carries messages between the hooks of a zone and those of its subzones.
+#[async_trait]
+pub trait HookRelay: Send + Sync + 'static {
+    /// Delivers a message to [`Hooks::answer_subzone`] in the parent zone.
+    async fn ask_parent(&self, message: Value) -> Result<Value>;
+
+    /// Delivers a message to [`Hooks::answer_parent`] in the subzone that is mounted at an inode.
+    async fn ask_subzone(&self, who: &Context, point: u64, message: Value) -> Result<Value>;
+}
+
+#[derive(Clone)]
+pub(super) struct Relay(pub Arc<OnceLock<Box<dyn HookRelay>>>);
+
+/// The zone in which a hook was added.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Origin {
+    pub zone: String,
+    /// The path that the subzone's root has there.
+    pub top: String,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Inherited {
+    pub name: String,
+    pub origin: Origin,
+    pub rule: Rule,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+pub(super) struct InheritedHooks(Vec<Inherited>);
+
+impl InheritedHooks {
+    pub(super) fn rules(&self) -> impl Iterator<Item = &Rule> {
+        self.0.iter().map(|hook| &hook.rule)
+    }
+}
+
+impl Registered for InheritedHooks {
+    const SERVICE: Service = Service {
+        name: "inherited-hooks",
+        secret: false,
+    };
+    const NOUN: &'static str = "inherited hooks";
+    const BYTES_MAX: usize = 512 << 10;
+}
+
+/// A [`HookCall`] with the paths and names of the subzone that sends it.
+#[derive(Serialize, Deserialize)]
+struct SentCall {
+    zone: String,
+    hook: String,
+    before: bool,
+    action: String,
+    path: String,
+    old_path: Option<String>,
+    actor: String,
+    size: u64,
+    content: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum SentVerdict {
+    Allow,
+    Refuse(String),
+    Rewrite(String),
+}
+
+fn unreadable() -> Error {
+    Error::unsupported(
+        "a message about hooks cannot be read; run the same version of Nexus on all members",
+    )
+}
+
+pub(super) fn parse<T: DeserializeOwned>(message: Value) -> Result<T> {
+    serde_json::from_value(message).map_err(|_| unreadable())
+}
+
+pub(super) fn from_base64(text: &str) -> Result<Bytes> {
+    STANDARD
+        .decode(text)
+        .map(Bytes::from)
+        .map_err(|_| unreadable())
+}
+
+/// Returns what a path of a zone is called where that zone is mounted at `top`.
+pub(super) fn within(top: &str, path: &str) -> String {
+    match path {
+        "/" => top.to_owned(),
+        _ => [top.trim_end_matches('/'), path].concat(),
+    }
+}
+
+/// Returns the name that an actor of `subzone` has in `parent`.
+fn actor_above(parent: &str, subzone: &str, actor: &str) -> String {
+    let Some((kind @ ("user" | "agent"), id)) = actor.split_once(':') else {
+        return actor.to_owned();
+    };
+    match guest::split(id) {
+        Some((home, id)) if home == parent => format!("{kind}:{id}"),
+        Some((home, _)) if !home.starts_with(guest::PEER) => actor.to_owned(),
+        _ => format!("{kind}:{}", guest::qualify(subzone, id)),
+    }
+}
+
+impl Relay {
+    pub(super) fn get(&self) -> Result<&dyn HookRelay> {
+        let relay = self.0.get().map(|relay| &**relay);
+        relay.ok_or_else(|| {
+            Error::unavailable("the other zones cannot be reached; use a node that serves them")
+        })
+    }
+
+    pub(super) async fn call(
+        &self,
+        origin: &Origin,
+        hook: &str,
+        call: &HookCall,
+    ) -> Result<Verdict> {
+        let sent = SentCall {
+            zone: origin.zone.clone(),
+            hook: hook.to_owned(),
+            before: call.before,
+            action: call.action.to_owned(),
+            path: call.path.clone(),
+            old_path: call.old_path.clone(),
+            actor: call.actor.clone(),
+            size: call.size,
+            content: call.content.as_ref().map(|bytes| STANDARD.encode(bytes)),
+        };
+        Ok(match parse(self.get()?.ask_parent(json!(sent)).await?)? {
+            SentVerdict::Allow => Verdict::Allow,
+            SentVerdict::Refuse(reason) => Verdict::Refuse(reason),
+            SentVerdict::Rewrite(content) => Verdict::Rewrite(from_base64(&content)?),
+        })
+    }
+}
+
+#[compile_once]
+impl Hooks {
+    /// Sets the way to the other zones. Until then, every inherited hook fails.
+    #[doc(hidden)]
+    pub fn connect(&self, relay: Box<dyn HookRelay>) {
+        self.relay.0.get_or_init(|| relay);
+    }
+
+    /// Returns the hooks that may apply in the subzone at `point`, or null if there are none.
+    #[doc(hidden)]
+    pub fn hand_down(&self, point: &str) -> Result<Value> {
+        let (all, zone) = (self.table.in_force()?, &self.context.name);
+        let hooks: Vec<_> = all
+            .iter()
+            .filter_map(|it| it.handed_down(zone, point))
+            .collect();
+        Ok(json!((!hooks.is_empty()).then_some(hooks)))
+    }
+
+    /// Replaces the inherited hooks with what [`hand_down`](Self::hand_down) returned in the parent.
+    #[doc(hidden)]
+    pub async fn inherit(&self, hooks: Value) -> Result<()> {
+        let hooks = parse::<Option<InheritedHooks>>(hooks)?.map(Arc::new);
+        let _alone = self.changing.lock().await;
+        if self.inherited.get(ROW) != hooks {
+            let change = || Ok(vec![(ROW.to_owned(), hooks)]);
+            self.inherited
+                .change_all(&Context::system(), change)
+                .await?;
+        }
+        self.load_inherited()
+    }
+
+    pub(super) fn load_inherited(&self) -> Result<()> {
+        let (stored, mut hooks) = (self.inherited.get(ROW), Vec::new());
+        for hook in stored.iter().flat_map(|all| &all.0).cloned() {
+            let target = Target::Parent(self.relay.clone(), hook.origin);
+            hooks.push(Hook::new(hook.name, hook.rule, target)?);
+        }
+        self.table.in_force()?;
+        self.table
+            .replace_where(&|hook| hook.origin().is_some(), hooks);
+        Ok(())
+    }
+
+    /// Calls a hook for the subzone that is mounted at `point`.
+    #[doc(hidden)]
+    pub async fn answer_subzone(
+        &self,
+        subzone: &str,
+        point: &str,
+        message: Value,
+    ) -> Result<Value> {
+        let (sent, own) = (parse::<SentCall>(message)?, &self.context.name);
+        let hooks = self.table.in_force()?;
+        let found = hooks.iter().find(|hook| {
+            hook.name == sent.hook && *hook.origin().map_or(own, |it| &it.zone) == sent.zone
+        });
+        let Some(hook) = found else {
+            // The hook was removed, and the subzone has not been told yet.
+            return Ok(json!(SentVerdict::Allow));
+        };
+        let action = ACTIONS.into_iter().find(|action| *action == sent.action);
+        let call = HookCall {
+            before: sent.before,
+            action: action.ok_or_else(unreadable)?,
+            path: within(point, &sent.path),
+            old_path: sent.old_path.map(|path| within(point, &path)),
+            actor: actor_above(own, subzone, &sent.actor),
+            size: sent.size,
+            content: sent.content.as_deref().map(from_base64).transpose()?,
+        };
+        let verdict = match hook.call(&call).await {
+            Ok(Verdict::Allow) => SentVerdict::Allow,
+            Ok(Verdict::Refuse(reason)) => SentVerdict::Refuse(reason),
+            Ok(Verdict::Rewrite(content)) => SentVerdict::Rewrite(STANDARD.encode(content)),
+            Err(error) => {
+                // The cause may quote the hook's URL, so it stays in this zone.
+                hook.note_failure(&error);
+                let message = "the hook failed in the zone above; see `nexus hooks list` there";
+                return Err(Error::unavailable(message));
+            }
+        };
+        Ok(json!(verdict))
+    }
+}

@@ -1,0 +1,357 @@
+//! Follows the feeds of the mounted zones that a webhook, an exporter or a workflow watches. Each mount
+//! is read by its own task, as the owner, so a zone that is down delays only its own events.
+//!
+//! ```text
+//! mounts/ID/VIA       how far the subscriber has processed the feed of a mount
+//! mounts/ID/surveyed  the time from which a mount that has no such entry is read
+//! ```
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::join_all;
+use nexus_fs::{At, LogQuery, ProgressEdits, Record, Session};
+use nexus_kernel::{Durability, Result, Revision};
+use nexus_macros::compile_once;
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::context::{Owner, ZoneContext, encode, read_entry};
+use crate::tree::{Question, out_of_reach, parsed};
+
+mod reading;
+mod scope;
+
+use reading::Place;
+pub(crate) use reading::Reading;
+pub(crate) use scope::{Mount, Scope, Survey, is_closed};
+
+const SURVEYED: &str = "surveyed";
+const ROUND: Duration = Duration::from_secs(1);
+/// Without a sign of a change, the mounted zones are asked for their mounts once in this many rounds.
+const ROUNDS_PER_SURVEY: u32 = 10;
+/// The allowance for the clocks of other nodes, in nanoseconds.
+const CLOCK_SKEW: i64 = 2_000_000_000;
+const QUEUED_MAX: usize = 64;
+
+fn entry_of(id: &str, name: &str) -> String {
+    format!("mounts/{id}/{name}")
+}
+
+/// Turns the commits of mounted zones into events.
+#[async_trait]
+pub(crate) trait Subscriber: Send + Sync {
+    /// Emits the events of a commit, which has the paths and names of the owner's zone.
+    async fn read(&self, reading: &mut Reading, record: &Record) -> Result<()>;
+}
+
+/// The position after some events. It must be committed together with their consequences.
+pub(crate) struct Mark {
+    entry: String,
+    place: Bytes,
+}
+
+impl Mark {
+    pub(crate) fn stage(self, edits: &mut ProgressEdits) {
+        edits.put(&self.entry, self.place);
+    }
+}
+
+pub(crate) type Marked = (Mark, Vec<Value>);
+
+/// The events of one subscriber from all mounts. Dropping this value stops reading them.
+pub(crate) struct MountFeeds {
+    pub events: mpsc::Receiver<Marked>,
+    following: Arc<Following>,
+    _task: Option<AbortOnDropHandle<()>>,
+}
+
+#[derive(nexus_macros::SendSync)]
+struct Following {
+    context: Arc<ZoneContext>,
+    id: String,
+    owner: Owner,
+    scope: Scope,
+    subscriber: Arc<dyn Subscriber>,
+    events: mpsc::Sender<Marked>,
+    may_have_changed: AtomicBool,
+    problem: Mutex<Option<String>>,
+    gap: Mutex<Option<String>>,
+}
+
+impl MountFeeds {
+    pub(crate) fn open(
+        context: &Arc<ZoneContext>,
+        (id, owner): (&str, &Owner),
+        scope: Scope,
+        subscriber: Arc<dyn Subscriber>,
+    ) -> Self {
+        let (sender, events) = mpsc::channel(QUEUED_MAX);
+        let following = Arc::new(Following {
+            context: Arc::clone(context),
+            id: id.to_owned(),
+            owner: owner.clone(),
+            scope,
+            subscriber,
+            events: sender,
+            may_have_changed: AtomicBool::new(true),
+            problem: Mutex::default(),
+            gap: Mutex::default(),
+        });
+        let supervisor = Supervisor {
+            of: Arc::clone(&following),
+            readers: HashMap::new(),
+            points: Vec::new(),
+            surveyed: None,
+        };
+        let task = context
+            .means
+            .tree
+            .get()
+            .map(|_| tokio::spawn(supervisor.run()));
+        Self {
+            events,
+            following,
+            _task: task.map(AbortOnDropHandle::new),
+        }
+    }
+
+    /// Returns why some events are delayed or were missed.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let problem = self.following.problem.lock().clone();
+        problem.or_else(|| self.following.gap.lock().clone())
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        !self.events.is_empty() || self.following.problem.lock().is_some()
+    }
+}
+
+struct Reader {
+    path: String,
+    stop: CancellationToken,
+    task: AbortOnDropHandle<(Place, Result<()>)>,
+}
+
+/// Starts a reader for each mount, and starts it again after it has failed.
+struct Supervisor {
+    of: Arc<Following>,
+    readers: HashMap<String, Reader>,
+    /// The mount points of this zone that the scope reached in the last round.
+    points: Vec<String>,
+    surveyed: Option<i64>,
+}
+
+#[compile_once]
+impl Supervisor {
+    async fn run(mut self) {
+        for round in (0..ROUNDS_PER_SURVEY).cycle() {
+            let problem = self.round(round == 0).await.err();
+            self.of
+                .may_have_changed
+                .fetch_or(problem.is_some(), Relaxed);
+            let problem =
+                problem.map(|why| format!("the events of a mounted zone are delayed: {why}"));
+            let before = std::mem::replace(&mut *self.of.problem.lock(), problem.clone());
+            if let (None, Some(problem)) = (before, problem) {
+                tracing::warn!(problem, "cannot read the feed of a mount; retrying");
+            }
+            tokio::time::sleep(ROUND).await;
+        }
+    }
+
+    async fn round(&mut self, is_due: bool) -> Result<()> {
+        let of = Arc::clone(&self.of);
+        let (context, begun) = (&of.context, of.context.now());
+        let mut points = Vec::new();
+        if context.has_mounts() {
+            let (_, all) = context.system().mounts_below("/", At::Latest).await?;
+            points.extend(all.into_iter().map(|point| point.path));
+            points.retain(|path| of.scope.reaches(path));
+        }
+        if !points.is_empty() || !self.readers.is_empty() {
+            let has_changed = of.may_have_changed.swap(false, Relaxed)
+                || points != self.points
+                || self.readers.values().any(|it| it.task.is_finished());
+            if !has_changed && !is_due {
+                return Ok(());
+            }
+            self.follow_all().await?;
+        }
+        (self.points, self.surveyed) = (points, Some(begun - CLOCK_SKEW));
+        Ok(())
+    }
+
+    async fn follow_all(&mut self) -> Result<()> {
+        let of = Arc::clone(&self.of);
+        let files = of.context.files_of(&of.owner)?;
+        let survey = of.scope.survey(&of.context.client(&files)?).await;
+        let mut problem = survey.problem;
+        if problem.is_none() {
+            let followed: HashSet<_> = survey.followed.iter().map(Mount::id).collect();
+            let mut edits = ProgressEdits::default();
+            for (gone, _) in self.readers.extract_if(|id, _| !followed.contains(id)) {
+                edits.remove(&entry_of(&of.id, &gone));
+            }
+            commit(&of.context, edits).await?;
+        }
+        for mount in survey.followed {
+            let path = mount.path.clone();
+            if let Err(why) = self.follow(&files, mount).await {
+                problem = Some(why.with("mount", path));
+            }
+        }
+        if let Some(peer) = survey.peer {
+            *of.gap.lock() = Some(out_of_reach(&peer).to_string());
+        }
+        if let Some(border) = survey.withheld {
+            *of.gap.lock() = Some(format!(
+                "the mount {border} is left out; to include it, remove this subscription and add it again"
+            ));
+        }
+        problem.map_or(Ok(()), Err)
+    }
+
+    /// Makes sure that a mount is being read. Returns the error with which its last reader ended.
+    async fn follow(&mut self, files: &Session, mount: Mount) -> Result<()> {
+        let (id, path) = (mount.id(), mount.path.clone());
+        if self
+            .readers
+            .get(&id)
+            .is_some_and(|it| it.path == path && !it.task.is_finished())
+        {
+            return Ok(());
+        }
+        let ended = match self.readers.remove(&id) {
+            Some(reader) => {
+                reader.stop.cancel();
+                reader.task.await.ok()
+            }
+            None => None,
+        };
+        // The stored place is behind the events that are still queued.
+        let (place, result) = match ended {
+            Some(ended) => ended,
+            None => (self.stored_place(files, &mount).await?, Ok(())),
+        };
+        let mut reading = Reading {
+            of: Arc::clone(&self.of),
+            mount,
+            files: files.clone(),
+            place,
+        };
+        let stop = CancellationToken::new();
+        let stopped = stop.clone();
+        let reader = tokio::spawn(async move {
+            let result = stopped.run_until_cancelled(reading.read()).await;
+            (reading.place, result.unwrap_or(Ok(())))
+        });
+        let task = AbortOnDropHandle::new(reader);
+        self.readers.insert(id, Reader { path, stop, task });
+        result
+    }
+
+    async fn stored_place(&self, files: &Session, mount: &Mount) -> Result<Place> {
+        let (context, id) = (&self.of.context, &self.of.id);
+        let (journal, entry) = (context.zone.journal(), entry_of(id, &mount.id()));
+        if let Some(place) = read_entry(&journal, &entry).await? {
+            return Ok(place);
+        }
+        let stored: Option<i64> = read_entry(&journal, &entry_of(id, SURVEYED)).await?;
+        let start = Question::Start(stored.max(self.surveyed));
+        let place = Place::after(parsed(context.ask(files, &mount.path, start).await?)?);
+        let mut edits = ProgressEdits::default();
+        edits.put(&entry, encode(&place));
+        commit(context, edits).await.map(|()| place)
+    }
+}
+
+async fn commit(context: &ZoneContext, edits: ProgressEdits) -> Result<()> {
+    match edits.is_empty() {
+        true => Ok(()),
+        false => context.zone.journal().commit(edits, Durability::Sync).await,
+    }
+}
+
+/// Makes a subscriber start now in the mounts of `scope`, except in those that it has followed for the
+/// scope `before`. Returns the borders that it will not cross.
+#[compile_once]
+pub(crate) async fn begin(
+    context: &ZoneContext,
+    files: &Session,
+    id: &str,
+    scope: Scope,
+    before: Option<Scope>,
+) -> Result<Vec<String>> {
+    if !context.has_mounts() {
+        return Ok(Vec::new());
+    }
+    let (tree, now) = (context.client(files)?, context.now());
+    let (mut survey, mut edits) = (scope.survey(&tree).await, ProgressEdits::default());
+    if let Some(peer) = &survey.peer {
+        return Err(out_of_reach(peer));
+    }
+    if let Some(before) = before {
+        let known = before.survey(&tree).await.followed;
+        survey
+            .followed
+            .retain(|new| known.iter().all(|it| it.via != new.via));
+    } else {
+        edits.put(&entry_of(id, SURVEYED), encode(&now));
+    }
+    let mut asked = Vec::new();
+    for mount in &survey.followed {
+        asked.push(context.ask(files, &mount.path, Question::Revision));
+    }
+    let revisions = join_all(asked).await;
+    for (mount, revision) in survey.followed.iter().zip(revisions) {
+        // A zone that is down is later asked for its revision at this time.
+        if let Ok(revision) = revision.and_then(parsed) {
+            edits.put(&entry_of(id, &mount.id()), encode(&Place::after(revision)));
+        }
+    }
+    commit(context, edits).await?;
+    Ok(survey.borders)
+}
+
+/// Makes a stopped subscriber read every mount again from the time of a revision of its own zone.
+#[compile_once]
+pub(crate) async fn rewind(context: &ZoneContext, id: &str, after: Revision) -> Result<()> {
+    if !context.has_mounts() {
+        return Ok(());
+    }
+    let query = LogQuery {
+        until: Some(At::Revision(after)),
+        newest_first: true,
+        limit: 1,
+        ..LogQuery::default()
+    };
+    let last = context.system().log(query).await?.records.pop();
+    let mut edits = removal(context, id).await?;
+    edits.put(
+        &entry_of(id, SURVEYED),
+        encode(&last.map_or(0, |it| it.time.0)),
+    );
+    commit(context, edits).await
+}
+
+/// Removes the positions of a stopped subscriber.
+#[compile_once]
+pub(crate) async fn forget(context: &ZoneContext, id: &str) -> Result<()> {
+    commit(context, removal(context, id).await?).await
+}
+
+async fn removal(context: &ZoneContext, id: &str) -> Result<ProgressEdits> {
+    let mut edits = ProgressEdits::default();
+    for (name, _) in context.zone.journal().all(&entry_of(id, "")).await? {
+        edits.remove(&entry_of(id, &name));
+    }
+    Ok(edits)
+}

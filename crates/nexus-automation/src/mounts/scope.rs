@@ -1,0 +1,205 @@
+//! Finds the mounts that some patterns reach.
+
+use futures::future::join_all;
+use nexus_api::path::{is_within, join};
+use nexus_api::quoting::literal_glob;
+use nexus_api::{ListMounts, MountFilter, ZoneMount, ask};
+use nexus_dispatch::ZoneClient;
+use nexus_fs::{Change, PathPattern, Session};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::guest::PEER;
+
+use crate::context::ZoneContext;
+use crate::tree::promptly;
+
+/// The paths that a webhook, an exporter or a workflow watches.
+#[derive(Clone)]
+pub(crate) struct Scope {
+    patterns: Vec<PathPattern>,
+    /// If set, no other border is crossed, even if a pattern names it.
+    borders: Option<Vec<String>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Mount {
+    pub path: String,
+    /// The inodes of the mount points that lead to it, which a move does not change.
+    pub via: Vec<u64>,
+}
+
+/// The mounts in a [`Scope`] that a caller can see.
+#[derive(Default)]
+pub(crate) struct Survey {
+    /// The subzones, and the other mounts that a pattern names.
+    pub followed: Vec<Mount>,
+    pub borders: Vec<String>,
+    /// The borders that a pattern names.
+    pub named: Vec<String>,
+    /// One of them that the scope may not cross.
+    pub withheld: Option<String>,
+    /// A peer's mount that a pattern names.
+    pub peer: Option<String>,
+    /// Why the mounts in some zone are unknown.
+    pub problem: Option<Error>,
+}
+
+impl Mount {
+    pub(crate) fn id(&self) -> String {
+        let inodes: Vec<_> = self.via.iter().map(u64::to_string).collect();
+        inodes.join("-")
+    }
+
+    /// Converts a path in the mounted directory to the caller's.
+    pub(crate) fn outer(&self, path: &str) -> String {
+        match path.trim_start_matches('/') {
+            "" => self.path.clone(),
+            rest => join(&self.path, rest),
+        }
+    }
+}
+
+fn start_of(pattern: &PathPattern) -> String {
+    pattern.literal().unwrap_or_else(|| pattern.base_dir())
+}
+
+#[compile_once]
+impl Scope {
+    pub(crate) fn new(patterns: Vec<PathPattern>) -> Self {
+        Self {
+            patterns,
+            borders: None,
+        }
+    }
+
+    pub(crate) fn crossing_only(mut self, borders: Vec<String>) -> Self {
+        self.borders = Some(borders);
+        self
+    }
+
+    /// Selects one path.
+    pub(crate) fn at(path: &str) -> Result<Self> {
+        Ok(Self::new(vec![PathPattern::new(&literal_glob(path), "/")?]))
+    }
+
+    /// Returns the borders that a pattern names now.
+    pub(crate) async fn named(
+        &self,
+        context: &ZoneContext,
+        files: &Session,
+    ) -> Result<Vec<String>> {
+        match context.has_mounts() {
+            true => Ok(self.survey(&context.client(files)?).await.named),
+            false => Ok(Vec::new()),
+        }
+    }
+
+    /// Reads globs as a feed does. No globs select everything.
+    pub(crate) fn of(globs: &[String]) -> Result<Self> {
+        let all = globs.is_empty().then_some("/**");
+        let patterns = globs.iter().map(String::as_str).chain(all).map(|glob| {
+            PathPattern::new(glob, "/")
+                .or_else(|_| PathPattern::new(&literal_glob(glob), "/"))
+                .map(PathPattern::with_trees)
+        });
+        patterns.collect::<Result<_>>().map(Self::new)
+    }
+
+    pub(crate) fn below(directory: &str) -> Result<Self> {
+        Self::of(&[join(&literal_glob(directory), "**")])
+    }
+
+    pub(crate) fn selects(&self, change: &Change) -> bool {
+        let mut paths = change.old_path.iter().chain([&change.path]);
+        paths.any(|path| {
+            self.patterns.iter().any(|glob| glob.matches(path))
+                || change.kind.is_of_a_tree() && self.starts_in(path)
+        })
+    }
+
+    pub(super) fn reaches(&self, directory: &str) -> bool {
+        self.patterns
+            .iter()
+            .any(|glob| glob.may_match_below(directory))
+    }
+
+    fn starts_in(&self, directory: &str) -> bool {
+        self.patterns
+            .iter()
+            .any(|it| is_within(&start_of(it), directory))
+    }
+
+    pub(crate) async fn survey(&self, tree: &ZoneClient) -> Survey {
+        let (mut survey, mut closed) = (Survey::default(), Vec::new());
+        let mut level = vec![Mount {
+            path: "/".to_owned(),
+            via: Vec::new(),
+        }];
+        while !level.is_empty() {
+            let mut asked = Vec::new();
+            for zone in &level {
+                asked.push(promptly(Box::pin(mounts_in(
+                    tree.clone().via(zone.via.clone()),
+                ))));
+            }
+            let (answers, known) = (join_all(asked).await, survey.followed.len());
+            for (zone, answer) in level.iter().zip(answers) {
+                match answer {
+                    Ok(inside) => self.sort(zone, inside, &mut survey),
+                    Err(why) if is_closed(&why) => closed.push(zone.id()),
+                    Err(why) => survey.problem = Some(why.with("mount", &zone.path)),
+                }
+            }
+            level = survey.followed[known..].to_vec();
+        }
+        survey.followed.retain(|it| !closed.contains(&it.id()));
+        survey
+    }
+
+    fn sort(&self, zone: &Mount, inside: Vec<(ZoneMount, bool)>, survey: &mut Survey) {
+        for (mount, is_subzone) in inside {
+            let path = zone.outer(&mount.path);
+            let is_named = !is_subzone && self.starts_in(&path);
+            if is_named {
+                survey.named.push(path.clone());
+            }
+            if !self.reaches(&path) {
+                continue;
+            }
+            if !is_subzone && !is_named {
+                survey.borders.push(path);
+            } else if is_named && self.borders.as_ref().is_some_and(|it| !it.contains(&path)) {
+                survey.withheld = Some(path);
+            } else if mount.source.starts_with(PEER) {
+                survey.peer = Some(path);
+            } else {
+                let via = zone.via.iter().chain(mount.via.last()).copied().collect();
+                survey.followed.push(Mount { path, via });
+            }
+        }
+    }
+}
+
+/// Returns whether the caller has no access to a mount, as opposed to the mount being down.
+pub(crate) fn is_closed(error: &Error) -> bool {
+    matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound)
+}
+
+/// Returns the mounts of one zone, each with whether it is a subzone.
+async fn mounts_in(zone: ZoneClient) -> Result<Vec<(ZoneMount, bool)>> {
+    let mut request = ask!(ListMounts {
+        path: Some("/".to_owned()),
+        unchecked: true
+    });
+    let all = zone.call(request.clone()).await?;
+    if all.is_empty() {
+        return Ok(Vec::new());
+    }
+    request.only = MountFilter::Subzones;
+    let subzones = zone.call(request).await?;
+    let marked = all.into_iter().map(|mount| {
+        let is_subzone = subzones.iter().any(|it| it.via == mount.via);
+        (mount, is_subzone)
+    });
+    Ok(marked.collect())
+}

@@ -1,0 +1,179 @@
+//! Reaches the paths that lead through zone mounts. Automation stays in the zone that has its owner's
+//! key, and crosses a mount as any other request of that owner does.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use nexus_api::path::is_within;
+use nexus_dispatch::ZoneClient;
+use nexus_dispatch::requests::Inspect;
+use nexus_fs::{At, Record, Session};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::context::{ZoneContext, administers};
+
+const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
+
+/// What automation needs to know about a path, and no public operation reports.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Question {
+    /// This and the next two are answered with `true` or an error.
+    Exists,
+    MayRead,
+    MayWrite,
+    MayReadPast,
+    /// Whether the path itself keeps out some who may access its parent.
+    Restricts,
+    IsBeingWritten,
+    /// The text and the etag of a definition.
+    Text,
+    /// The relative paths of the workflow files in a directory.
+    Workflows,
+    /// The zone's newest revision.
+    Revision,
+    /// The revision after which the changes since a time begin. Without a time, these are the changes
+    /// since the split that made the zone, if one did.
+    Start(Option<i64>),
+    /// What led to the changes of an author, if it is a workflow of the zone.
+    Cause(Author),
+}
+
+/// Who made a change.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Author {
+    pub actor: String,
+    pub session: Option<String>,
+}
+
+impl Author {
+    pub(crate) fn of(record: &Record) -> Self {
+        Self {
+            actor: record.actor.clone(),
+            session: record.session.clone(),
+        }
+    }
+
+    /// Converts the name that other zones have for a user of `zone`.
+    pub(crate) fn at_home(mut self, zone: &str) -> Self {
+        self.actor = self.actor.replacen(&format!(":@{zone}/"), ":", 1);
+        self
+    }
+}
+
+/// Limits the wait for a mounted zone.
+pub(crate) async fn promptly<T>(request: BoxFuture<'_, Result<T>>) -> Result<T> {
+    let answer = tokio::time::timeout(ANSWERS_WITHIN, request).await;
+    answer.map_err(|_| Error::unavailable("the mounted zone does not answer; try again later"))?
+}
+
+pub(crate) fn parsed<T: DeserializeOwned>(value: Value) -> Result<T> {
+    serde_json::from_value(value).map_err(|why| {
+        Error::unsupported("cannot read a message of another zone; run one release on all nodes")
+            .because(why)
+    })
+}
+
+#[compile_once]
+impl ZoneContext {
+    pub(crate) fn has_mounts(&self) -> bool {
+        !self.zone.mount_points().is_empty()
+    }
+
+    /// Returns a client that acts as the caller of `files`, and crosses mounts.
+    pub(crate) fn client(&self, files: &Session) -> Result<ZoneClient> {
+        let tree = self.means.tree.get().and_then(|tree| tree());
+        let tree = tree.ok_or_else(|| {
+            Error::unavailable("mounted zones are out of reach while this zone is not being served")
+        })?;
+        Ok(ZoneClient::new(tree, files.context().clone()))
+    }
+
+    pub(crate) async fn is_mounted(&self, files: &Session, path: &str) -> Result<bool> {
+        Ok(self.has_mounts() && files.mount_on(path, At::Latest, true).await?.is_some())
+    }
+
+    /// Asks the zone that has `path`.
+    pub(crate) async fn ask(
+        &self,
+        files: &Session,
+        path: &str,
+        question: Question,
+    ) -> Result<Value> {
+        self.ask_at(files, path, At::Latest, question).await
+    }
+
+    pub(crate) async fn ask_at(
+        &self,
+        files: &Session,
+        path: &str,
+        at: At,
+        question: Question,
+    ) -> Result<Value> {
+        if !self.is_mounted(files, path).await? {
+            return self.answer(files, path, at, question).await;
+        }
+        let request = Inspect {
+            path: path.to_owned(),
+            at: at.to_string().into(),
+            question: json!(question),
+        };
+        let client = self.client(files)?;
+        match promptly(Box::pin(client.call(request))).await {
+            Err(why) if why.kind() == Kind::Unsupported => Err(out_of_reach(path).because(why)),
+            found => Ok(found?.0),
+        }
+    }
+
+    pub(crate) async fn text_of(&self, files: &Session, path: &str) -> Result<(String, String)> {
+        parsed(self.ask(files, path, Question::Text).await?)
+    }
+
+    pub(crate) async fn may_read_past(&self, files: &Session, path: &str, at: At) -> Result<bool> {
+        match self.ask_at(files, path, at, Question::MayReadPast).await {
+            Err(why) if matches!(why.kind(), Kind::PermissionDenied | Kind::NotFound) => Ok(false),
+            // An administrator can examine the records while the zone is down.
+            Err(why) => administers(files).await.then_some(true).ok_or(why),
+            Ok(may) => parsed(may),
+        }
+    }
+
+    /// Returns whether fewer users may access `path` than `top`.
+    pub(crate) async fn is_restricted_within(
+        &self,
+        files: &Session,
+        path: &str,
+        top: &str,
+    ) -> Result<bool> {
+        if !self.is_mounted(files, path).await? && !self.is_mounted(files, top).await? {
+            return files.is_restricted_within(path, top).await;
+        }
+        let mut path = path;
+        while !is_within(top, path) {
+            let restricts = self.ask(files, path, Question::Restricts).await;
+            if !matches!(restricts, Ok(Value::Bool(false))) {
+                return Ok(true);
+            }
+            path = parent_of(path);
+        }
+        Ok(false)
+    }
+}
+
+pub(crate) fn parent_of(path: &str) -> &str {
+    match path.rsplit_once('/') {
+        None | Some(("", _)) => "/",
+        Some((parent, _)) => parent,
+    }
+}
+
+pub(crate) fn out_of_reach(path: &str) -> Error {
+    Error::unsupported(
+        "automation does not reach a zone that another cluster or an earlier release serves; set it \
+         up in that zone",
+    )
+    .with(nexus_api::ZONE_MOUNT, path)
+}

@@ -1,0 +1,371 @@
+//! Forks and merges of directories that contain subzones.
+//!
+//! Each subzone forks its own root into a hidden **subfork**, which is mounted on the mount point that
+//! the fork has inherited. Nothing is copied, and the roles on the originals apply in it, as in any run
+//! fork. A subfork is named after the reference of its mount, and is removed with it.
+
+use std::sync::Arc;
+
+use nexus_api::crossing::{Outward, Rewriter};
+use nexus_api::path::{below, is_within};
+use nexus_api::run_forks::{SUBFORK, subfork_path};
+use nexus_api::{Changed, MakeFork, Merge, MergeReport, Right, ask};
+use nexus_fs::{ForkOptions, Ino, MergeOptions, MountPoint, RemoveOptions};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::guest::mount_ended;
+use nexus_service_api::{Context, Principal, Revocation};
+use serde_json::Value;
+
+use crate::mounts::mapping::{Mapping, Side, rebase};
+use crate::mounts::space::Point;
+use crate::records::{MountRecord, Reference, ReferenceKind};
+use crate::site::Site;
+use crate::state::Federation;
+use crate::transport::calls::{Call, encode};
+use crate::transport::claim::Claim;
+use crate::transport::messages::{ForkCall, SubforkMerge};
+use crate::transport::sent::{Proto, SentContext};
+
+impl MountRecord {
+    /// Returns whether the mount is the part of a fork that is stored in a subzone.
+    pub(crate) fn is_subfork(&self) -> bool {
+        self.reference.starts_with(SUBFORK) && self.directory == subfork_path(&self.reference)
+    }
+
+    pub(crate) fn can_be_forked(&self) -> bool {
+        self.is_subzone() || self.is_subfork()
+    }
+}
+
+/// Returns what translates the paths of a mounted zone into paths below `outer`.
+fn mapping(mount: &MountRecord, outer: &str) -> Arc<dyn Rewriter> {
+    Arc::new(Mapping {
+        outer: outer.to_owned(),
+        inner: mount.directory.clone(),
+        side: Side::MountPoint {
+            target: None,
+            ino: None,
+        },
+        _keeps: None,
+    })
+}
+
+#[compile_once]
+impl Federation {
+    /// Returns the subzone that a mount is, or that stores it as a subfork.
+    pub(crate) fn subzone_behind(&self, mount: &Arc<MountRecord>) -> Option<Arc<MountRecord>> {
+        match mount.is_subfork() {
+            true => self
+                .subzones()
+                .into_iter()
+                .find(|it| it.target == mount.target),
+            false => mount.is_subzone().then(|| Arc::clone(mount)),
+        }
+    }
+
+    /// Returns whether the caller's role at the location of a fork allows changes in its subfork.
+    pub(crate) async fn may_change_subfork(&self, who: &Principal, point: u64) -> Result<bool> {
+        // The subzone enforces the key's prefix, which may lie below the mount point.
+        let who = Context::new(Arc::new(Principal {
+            prefix: None,
+            ..who.clone()
+        }));
+        self.files(&who).may_change_fork(Ino(point)).await
+    }
+
+    /// Removes the subfork of a reference, if it has one.
+    pub(crate) async fn remove_subfork(&self, reference: &str) -> Result<()> {
+        let is_foreign = self
+            .references
+            .get(reference)
+            .is_some_and(|it| !matches!(it.kind, ReferenceKind::Local));
+        if is_foreign || !reference.starts_with(SUBFORK) {
+            return Ok(());
+        }
+        self.remove_fork(&subfork_path(reference)).await
+    }
+
+    async fn remove_fork(&self, path: &str) -> Result<()> {
+        let options = RemoveOptions {
+            recursive: true,
+            ..RemoveOptions::default()
+        };
+        match self.files(&Context::system()).remove(path, options).await {
+            Err(error) if error.kind() != Kind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[compile_once]
+impl Site {
+    pub(crate) async fn answer_fork_call(&self, call: ForkCall) -> Result<Value> {
+        self.state.check_not_shared()?;
+        match call {
+            ForkCall::Create { id, origin } => self.make_subfork(&id, &origin).await.map(encode),
+            ForkCall::Merge(merge) => self.merge_as_guest(*merge).await.map(Proto).map(encode),
+        }
+    }
+
+    /// Forks a directory of this zone and the subzones in it. After a failure, the fork is removed.
+    pub(crate) async fn fork_with_subzones(
+        &self,
+        who: &Context,
+        request: MakeFork,
+    ) -> Result<Changed> {
+        let (state, files) = (&self.state, self.state.files(who));
+        let _busy = state.mark_busy();
+        let points = files.mounts_to_fork(&request.from).await?;
+        let mut mounts: Vec<_> = points
+            .iter()
+            .filter_map(|it| state.mount(it.ino.0))
+            .collect();
+        mounts.retain(|it| it.can_be_forked());
+        let options = ForkOptions {
+            parents: request.parents,
+            durability: request.durability,
+        };
+        let inodes = mounts.iter().map(|it| Ino(it.ino)).collect();
+        let made = files
+            .fork_with_mounts(&request.from, &request.to, options, inodes)
+            .await?;
+        let root = made.stat.as_ref().map(|stat| stat.ino);
+        for origin in &mounts {
+            if let Err(error) = self.mount_subfork(who, root, origin).await {
+                let error = mapping(origin, &request.from).error(error);
+                if state.remove_fork(&request.to).await.is_err() {
+                    return Err(error.with("incomplete_fork", true).outcome_unknown());
+                }
+                self.release_removed_mounts().await;
+                return Err(error);
+            }
+        }
+        Ok(made.into())
+    }
+
+    async fn mount_subfork(
+        &self,
+        who: &Context,
+        fork: Option<Ino>,
+        origin: &MountRecord,
+    ) -> Result<()> {
+        let (state, fork) = (&self.state, fork.ok_or_else(mount_ended)?);
+        let point = state
+            .files(who)
+            .inode_in_fork(fork, Ino(origin.ino))
+            .await?;
+        let id = [SUBFORK, &state.random()].concat();
+        let mount = MountRecord {
+            ino: point.ok_or_else(mount_ended)?.0,
+            reference: id.clone(),
+            directory: subfork_path(&id),
+            created_by: who.principal.actor(),
+            split: None,
+            relaxed_writes: Arc::default(),
+            handed_down: Arc::default(),
+            ..origin.clone()
+        };
+        let _in_progress = state.begin(mount.ino);
+        state.add_mount(&Context::system(), mount).await?;
+        let zone = origin.label().ok_or_else(mount_ended)?;
+        let origin = origin.reference.clone();
+        self.call(&zone, Call::Fork(ForkCall::Create { id, origin }))
+            .await
+    }
+
+    async fn make_subfork(&self, id: &str, origin: &str) -> Result<()> {
+        let (state, system) = (&self.state, Context::system());
+        let origin = state.references.get(origin).ok_or_else(mount_ended)?;
+        let (from, to) = (
+            state.mounted_directory(origin.directory).await?,
+            subfork_path(id),
+        );
+        let made = self
+            .fork_with_subzones(&system, ask!(MakeFork { from, to }))
+            .await?;
+        let reference = Reference {
+            id: id.to_owned(),
+            directory: made.stat.ok_or_else(mount_ended)?.ino,
+            revocation: Revocation::default(),
+            ..Reference::clone(&origin)
+        };
+        state
+            .references
+            .put(&system, id, || Ok(reference))
+            .await
+            .map(drop)
+    }
+
+    /// Merges a fork and its subforks, unless a dry run finds a conflict in any of their zones.
+    pub(crate) async fn merge_with_subzones(
+        &self,
+        who: &Context,
+        request: Merge,
+    ) -> Result<MergeReport> {
+        if !who.fences.is_empty() {
+            return Err(Error::unsupported(
+                "a lock fences only changes in its own zone, and this fork has files in several; merge \
+                 without the fence",
+            ));
+        }
+        let report = self.merge_each_zone(who, dry(&request)).await?;
+        if request.dry_run || report.conflicts.iter().any(|it| !it.resolved) {
+            return Ok(report);
+        }
+        let hint = "some zones may have been merged; merge again for the rest";
+        let merged = self.merge_each_zone(who, request).await;
+        merged.map_err(|error| error.with("hint", hint).outcome_unknown())
+    }
+
+    /// Merges the subforks first, because the fork may move their targets.
+    async fn merge_each_zone(&self, who: &Context, mut request: Merge) -> Result<MergeReport> {
+        let mut parts = Vec::new();
+        for (subfork, target) in self.subforks_to_merge(who, &request).await? {
+            parts.push(
+                self.merge_subfork(who, &subfork, &target, &mut request)
+                    .await?,
+            );
+        }
+        let mut report = self.merge_here(who, &request).await?;
+        if !(request.dry_run || report.applied) {
+            return Err(Error::conflict(
+                "another writer caused a conflict during the merge",
+            ));
+        }
+        for part in parts {
+            report.changes.extend(part.changes);
+            report.conflicts.extend(part.conflicts);
+            report.backups.extend(part.backups);
+        }
+        report.changes.sort_by(|a, b| a.path.cmp(&b.path));
+        Ok(report)
+    }
+
+    async fn merge_here(&self, who: &Context, request: &Merge) -> Result<MergeReport> {
+        let options = MergeOptions {
+            into: request.into.clone(),
+            strategy: request.strategy,
+            dry_run: request.dry_run,
+            durability: request.durability,
+        };
+        let files = self.state.files(who);
+        let merged = files.merge_without_mounts(&request.fork, options, &request.resolutions);
+        merged.await.map(Into::into)
+    }
+
+    /// Returns each subfork of a fork, and the mount point that it is merged into.
+    async fn subforks_to_merge(
+        &self,
+        who: &Context,
+        request: &Merge,
+    ) -> Result<Vec<(Arc<MountRecord>, Point)>> {
+        let (state, files) = (&self.state, self.state.files(who));
+        let (points, mut pairs) = (files.mounts_to_fork(&request.fork).await?, Vec::new());
+        if points.is_empty() {
+            return Ok(pairs);
+        }
+        let mut probe = dry(request);
+        probe.resolutions.clear();
+        let sides = self.merge_here(who, &probe).await?;
+        let mut targets = files.mounts_to_fork(&sides.into).await?;
+        targets.retain(|it| !is_within(&it.path, &sides.fork));
+        let into = files.stat(&sides.into, nexus_fs::At::Latest).await?.ino;
+        for point in points {
+            let origin = files.inode_in_origin(point.ino).await?.unwrap_or(point.ino);
+            let sibling = files.inode_in_fork(into, origin).await?;
+            let is_target = |it: &&MountPoint| it.ino == origin || Some(it.ino) == sibling;
+            let pair = targets.iter().find(is_target).and_then(|target| {
+                let target = Point {
+                    path: target.path.clone(),
+                    mount: state.mount(target.ino.0)?,
+                    site: Arc::new(self.clone()),
+                };
+                Some((state.mount(point.ino.0)?, target))
+            });
+            pairs.push(pair.ok_or_else(|| {
+                Error::conflict(
+                    "the fork contains a zone that is not mounted in the target, so nothing was \
+                     merged; see `nexus zones mounts`, and copy the changed files",
+                )
+            })?);
+        }
+        Ok(pairs)
+    }
+
+    /// Merges one subfork, and takes the resolutions that concern it out of the request.
+    async fn merge_subfork(
+        &self,
+        who: &Context,
+        subfork: &MountRecord,
+        target: &Point,
+        request: &mut Merge,
+    ) -> Result<MergeReport> {
+        let mut there = request.clone();
+        there.fork.clone_from(&subfork.directory);
+        there.into = Some(target.mount.directory.clone());
+        there
+            .resolutions
+            .retain_mut(|it| rebase(&mut it.path, &target.path, &target.mount.directory));
+        request
+            .resolutions
+            .retain(|it| below(&it.path, &target.path).is_none());
+        let merge = Box::new(SubforkMerge {
+            fork: subfork.reference.clone(),
+            into: target.mount.reference.clone(),
+            claim: Claim::within_cluster(who, target, Right::Change).await?,
+            who: SentContext(who.clone()),
+            request: Proto(there),
+        });
+        let zone = subfork.label().ok_or_else(mount_ended)?;
+        let merged = self
+            .call::<Proto<MergeReport>>(&zone, Call::Fork(ForkCall::Merge(merge)))
+            .await;
+        let mapping = mapping(&target.mount, &target.path);
+        let Proto(mut report) = merged.map_err(|error| mapping.error(error))?;
+        report.outward(&mapping)?;
+        Ok(report)
+    }
+
+    async fn merge_as_guest(&self, merge: SubforkMerge) -> Result<MergeReport> {
+        let (SentContext(mut who), Proto(mut request)) = (merge.who, merge.request);
+        // A later `sync` would not know of this commit.
+        request.durability = nexus_kernel::Durability::Sync;
+        let into = self
+            .state
+            .references
+            .get(&merge.into)
+            .ok_or_else(mount_ended)?;
+        let both = Reference {
+            id: format!("{}+{}", merge.fork, merge.into),
+            directory: Ino::ROOT.0,
+            ..Reference::clone(&into)
+        };
+        merge.claim.admit(&self.state, &both, &mut who).await?;
+        match self.merge_each_zone(&who, request.clone()).await {
+            // The caller needs no role in a subzone in which the fork changes nothing.
+            Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => {
+                match self
+                    .merge_each_zone(&Context::system(), dry(&request))
+                    .await
+                {
+                    Ok(it)
+                        if it.changes.is_empty()
+                            && it.conflicts.is_empty()
+                            && it.backups.is_empty() =>
+                    {
+                        Ok(it)
+                    }
+                    _ => Err(error),
+                }
+            }
+            merged => merged,
+        }
+    }
+}
+
+fn dry(request: &Merge) -> Merge {
+    let mut request = request.clone();
+    request.dry_run = true;
+    request
+}

@@ -1,0 +1,92 @@
+//! Chooses the router's method for an operation that needs more than to be forwarded.
+
+use std::any::TypeId;
+
+use futures::FutureExt;
+use nexus_api::*;
+use nexus_dispatch::requests::{
+    BeginUpload, ContinueUpload, FindLinkTarget, FindMissingGlobBase, InBucket, Watch,
+};
+use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Items};
+use nexus_types::objects::{DeleteObjects, ListMultiparts, ListObjects};
+
+use super::{Router, homes};
+use crate::transactions::{BatchPart, LocateZones};
+
+macro_rules! handlers {
+    ($($type:ty => $method:ident,)*) => {
+        impl Router {
+            pub(super) fn serve<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+                $(if request.operation() == TypeId::of::<$type>() {
+                    let answer = self.$method(caller, request.into_inner::<$type>());
+                    return Box::pin(answer.map(|answer| answer.map(AnyAnswer::new)));
+                })*
+                if homes::is_about_knowledge(&request) {
+                    return self.knowledge(caller, request);
+                }
+                Box::pin(self.forward(caller, request))
+            }
+        }
+    };
+}
+
+handlers! {
+    ListDirectory => list,
+    MeasureUsage => usage,
+    ListMounts => list_mounts,
+    ListLocks => in_turn,
+    ListQueues => in_turn,
+    FindByTag => in_turn,
+    FindByMetadata => in_turn,
+    Items<Glob> => glob,
+    Items<Grep> => grep,
+    FindMissingGlobBase => missing_glob_base,
+    SearchPassages => search,
+    GetSearchStatus => search_status,
+    Recall => recall,
+    Remember => remember,
+    FindLinkTarget => link_target,
+    Copy => copy,
+    MakeFork => fork,
+    Merge => merge,
+    ListForks => list_forks,
+    ListWorkspaces => list_workspaces,
+    LocateZones => locate_zones,
+    BatchPart => batch_part,
+    MakeSymlink => symlink,
+    Share => change_roles,
+    Unshare => change_roles,
+    Restrict => change_roles,
+    GetSharing => who,
+    ExplainAccess => why,
+    ListQuotas => list_quotas,
+    SetQuota => set_quota,
+    SetRetention => set_retention,
+    RemoveRetention => remove_retention,
+    RunRetention => run_retention,
+    AskSql => sql,
+    Undo => undo,
+    Restore => restore,
+    CreateSnapshot => create_snapshot,
+    ListSnapshots => list_snapshots,
+    GetSnapshot => get_snapshot,
+    UpdateSnapshot => update_snapshot,
+    DeleteSnapshot => delete_snapshot,
+    ErasePath => erase,
+    Remove => remove,
+    Batch => batch,
+    ReviewSession => review_session,
+    ListActivity => list_activity,
+    ListDeleted => list_deleted,
+    DiffTrees => diff_trees,
+    Sync => sync,
+    Watch => watch,
+    AddHook => add_hook,
+    ListHooks => list_hooks,
+    RemoveHook => remove_hook,
+    BeginUpload => begin_upload,
+    ContinueUpload => continue_upload,
+    InBucket<ListObjects> => list_objects,
+    InBucket<DeleteObjects> => delete_objects,
+    InBucket<ListMultiparts> => list_multiparts,
+}

@@ -1,0 +1,126 @@
+//! The calls with which a feature works across zones. Members of different versions exchange them, so
+//! they must keep their form.
+
+use std::collections::BTreeSet;
+
+use nexus_api::{AskSql, ErasePath, EraseReport, Merge, Operation, Quota, Row, Snapshot, Verb};
+use nexus_dispatch::Request;
+use nexus_fs::Load;
+use nexus_fs::{EraseScope, Traces};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::transport::claim::Claim;
+use crate::transport::sent::{Proto, SentContext};
+
+/// One zone's share of an erasure, including what its services have derived.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ErasePart {
+    /// The files of the zone itself.
+    pub scope: EraseScope,
+    /// The inodes to leave out, because they live on in other zones.
+    pub kept: BTreeSet<u64>,
+    /// The paths of the erased files in zones below this one, which its workflows may have read.
+    pub paths_below: Vec<String>,
+    /// The creation time of the oldest of those files, in nanoseconds.
+    pub since: i64,
+    /// Whether to change nothing.
+    pub dry_run: bool,
+}
+
+impl Operation for ErasePart {
+    type Answer = EraseReport;
+    const ROW: Row = Row::new(ErasePath::ROW.name, Verb::Post, "", "", "internal").for_admins();
+    nexus_api::policy! { Operation: Zone; Stays }
+}
+
+impl Request for ErasePart {}
+
+/// The steps of an erasure. All can be repeated.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum EraseCall {
+    /// Returns the `Neighbours` of a zone that is entered through this reference.
+    Survey(Option<String>),
+    Plan(EraseScope, BTreeSet<u64>),
+    FindOrigins(Vec<Traces>),
+    Erase(ErasePart),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HookMessage {
+    /// The reference of the mount between the two zones.
+    pub reference: String,
+    /// In a message from the parent, its name and who is acting.
+    pub parent: Option<(String, Claim)>,
+    pub body: Value,
+}
+
+/// What a zone asks of a subzone for one of its forks.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum ForkCall {
+    /// Makes the subfork `id` of the directory that the reference `origin` leads to.
+    Create {
+        id: String,
+        origin: String,
+    },
+    Merge(Box<SubforkMerge>),
+}
+
+/// A merge between the directories of two references, by the guest that `claim` describes.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SubforkMerge {
+    pub fork: String,
+    pub into: String,
+    pub claim: Claim,
+    pub who: SentContext,
+    pub request: Proto<Merge>,
+}
+
+/// A call about the mount that holds a reference.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum QuotaCall {
+    /// Asks the parent for at least this allowance, and returns the granted one.
+    Ask(Load),
+    /// Tells a subzone the lowest limits above it, and takes its allowance back. Returns what it holds.
+    TakeBack(Quota),
+    /// Returns what a subzone holds.
+    Measure,
+}
+
+/// A call to the zone that has a reference. The calling zone has checked the user's rights.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum SqlCall {
+    /// Returns the path of the mounted directory, and the zone's mounts.
+    Describe,
+    /// Runs a query on the zone's own rows.
+    Query(Proto<AskSql>),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum SnapshotCall {
+    /// Returns the `Coverage` of a mounted directory.
+    Cover {
+        reference: String,
+        /// Absent if the mount point is hidden from the caller.
+        guest: Option<(SentContext, Box<Claim>)>,
+        is_border: bool,
+        cross_mounts: bool,
+    },
+    Add {
+        cut: String,
+        whole: Proto<Snapshot>,
+        zone: String,
+        mounts: Vec<u64>,
+    },
+    Change(Proto<Snapshot>, PartChange),
+    IsNameTaken(String),
+}
+
+/// What happens to a part, and to those below it.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum PartChange {
+    /// Only checks that their zones answer.
+    Probe,
+    Update,
+    Delete,
+}

@@ -1,0 +1,235 @@
+//! The roles that pass between a subzone and its parent, as [texts](Shares::role_texts).
+//!
+//! The parent hands down the roles at the mount point. The subzone reports who has a role further down,
+//! and the parent records that on a placeholder inside the mount point, so that they can see the way there.
+
+use std::collections::HashSet;
+
+use nexus_api::Role;
+use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_macros::compile_once;
+use nexus_relations::{Change, EVERYONE, Filter, Object, Tuple};
+use nexus_service_api::{Context, guest};
+
+use super::copies::{parse, text_of};
+use super::files::STOP;
+use super::names::{GROUP, subject, unescaped};
+use super::relation_store::name_of;
+use super::shares::Shares;
+use super::splitting::{ROOT, distinct, moved};
+
+/// The high bits of a placeholder's number. A mount point has none of them, because it is not in a fork.
+const INSIDE: u64 = 0x7f_ffff << 40;
+
+/// Returns the inode number that stands for the files of the subzone at this mount point.
+pub(super) const fn inside(point: u64) -> u64 {
+    INSIDE | point
+}
+
+fn is_barrier(tuple: &Tuple) -> bool {
+    [STOP, Role::Denied.as_str()].contains(&&*tuple.relation)
+}
+
+fn texts_of(tuples: Vec<Tuple>) -> Vec<String> {
+    let mut texts = Vec::from_iter(distinct(tuples).map(|tuple| text_of(&tuple)));
+    texts.sort();
+    texts
+}
+
+fn tuples_of(inode: u64, texts: &[String]) -> Result<Vec<Tuple>> {
+    texts.iter().map(|text| parse(inode, text)).collect()
+}
+
+/// Returns the home of a role's holder, and its id there, if that is a zone of this cluster.
+fn holder_of(tuple: &Tuple) -> Option<(&str, &str)> {
+    guest::split(&tuple.subject.object.id).filter(|(home, _)| !home.contains('.'))
+}
+
+/// Returns a subzone's role as its parent `home` writes it. Administrators need none there, and everyone
+/// can only be a viewer.
+fn at_home(home: &str, tuple: &Tuple, inode: u64) -> Vec<Tuple> {
+    let subjects = match holder_of(tuple).filter(|(from, _)| *from == home) {
+        Some((_, guest::EVERYONE)) if tuple.relation == Role::Viewer.as_str() => ["user", "agent"]
+            .map(|kind| Object::new(kind, EVERYONE).into())
+            .into(),
+        Some((_, guest::EVERYONE | guest::ADMINS)) => Vec::new(),
+        Some((_, id)) => vec![subject(&tuple.subject.object.kind, &unescaped(id))],
+        None => vec![tuple.subject.clone()],
+    };
+    subjects
+        .into_iter()
+        .map(|it| moved(tuple, inode, it))
+        .collect()
+}
+
+/// These methods check no permissions. They fail with `Unavailable` if the roles are in doubt.
+#[compile_once]
+impl Shares {
+    /// Returns a value that changes whenever a role is changed or a directory is moved.
+    pub fn stamp(&self) -> Result<(Revision, Option<u64>)> {
+        Ok((
+            self.relation_store.index()?.engine().revision(),
+            self.places.moves(),
+        ))
+    }
+
+    /// Returns the roles that the subzone at the end of `chain` inherits. `rename` returns the id that a
+    /// subject has there. Expired roles are included, so that the result does not depend on the time.
+    pub fn roles_for_subzone(
+        &self,
+        chain: &[u64],
+        rename: &dyn Fn(&str) -> String,
+    ) -> Result<Vec<String>> {
+        let in_force = self
+            .relation_store
+            .index()?
+            .grants(chain, Timestamp(i64::MIN));
+        let group = |name| subject(GROUP, &rename(name));
+        let role = |role: Role, name| Tuple::new(Object::file(ROOT), role.as_str(), group(name));
+        let mut tuples = vec![role(Role::Owner, guest::ADMINS)];
+        if !in_force.iter().any(|tuple| tuple.relation == STOP) {
+            tuples.push(role(Role::Editor, guest::EVERYONE));
+        }
+        tuples.extend(in_force.iter().map(|tuple| {
+            let holder = &tuple.subject.object;
+            let subject = match &*holder.id {
+                _ if tuple.relation == STOP => Object::file(ROOT).into(),
+                EVERYONE => group(guest::EVERYONE),
+                id => subject(&holder.kind, &rename(&unescaped(id))),
+            };
+            moved(tuple, ROOT, subject)
+        }));
+        Ok(texts_of(tuples))
+    }
+
+    /// Returns the roles on the root directory that a split may have copied: a restriction, and those of
+    /// guests from this cluster.
+    pub async fn roles_from_split(&self) -> Result<Vec<String>> {
+        let mut tuples = self.roles_on(ROOT).await?;
+        tuples.retain(|tuple| tuple.relation == STOP || holder_of(tuple).is_some());
+        Ok(texts_of(tuples))
+    }
+
+    async fn roles_on(&self, inode: u64) -> Result<Vec<Tuple>> {
+        tuples_of(inode, &self.role_texts(&Context::system(), inode).await?)
+    }
+
+    /// Removes the `old` roles from an inode, and gives it the `new` ones.
+    pub async fn replace_roles(&self, inode: u64, old: &[String], new: &[String]) -> Result<()> {
+        self.replace(inode, tuples_of(inode, old)?, tuples_of(inode, new)?)
+            .await
+    }
+
+    async fn replace(&self, inode: u64, mut old: Vec<Tuple>, new: Vec<Tuple>) -> Result<()> {
+        let present = self.role_texts(&Context::system(), inode).await?;
+        let is_present = |tuple: &Tuple| present.binary_search(&text_of(tuple)).is_ok();
+        let kept: HashSet<String> = new.iter().map(name_of).collect();
+        old.retain(|tuple| is_present(tuple) && !kept.contains(&name_of(tuple)));
+        let added = distinct(new)
+            .filter(|tuple| !is_present(tuple))
+            .map(Change::Write);
+        let mut changes = Vec::from_iter(distinct(old).map(Change::Delete).chain(added));
+        // Many changes take several commits, so those that take access away come first.
+        changes.sort_by_key(|change| match change {
+            Change::Delete(tuple) => is_barrier(tuple),
+            Change::Write(tuple) => !is_barrier(tuple),
+        });
+        self.change_all(&Context::system(), changes).await
+    }
+
+    /// In a subzone, returns a viewer's role for each guest that has a role below the root directory.
+    pub fn grants_below_root(&self) -> Result<Vec<String>> {
+        let files = Filter {
+            object_kind: Some("file"),
+            ..Filter::default()
+        };
+        let mut tuples = self.tuples_matching(&files)?;
+        tuples.retain(|it| {
+            it.object.inode() != Some(ROOT) && !is_barrier(it) && holder_of(it).is_some()
+        });
+        for tuple in &mut tuples {
+            (tuple.object, tuple.relation) = (Object::file(ROOT), Role::Viewer.as_str().to_owned());
+        }
+        let viewer = |id: String| {
+            Tuple::new(
+                Object::file(ROOT),
+                Role::Viewer.as_str(),
+                subject(GROUP, &id),
+            )
+        };
+        tuples.extend(self.group_that_enters().map(viewer));
+        Ok(texts_of(tuples))
+    }
+
+    /// In the zone `home`, records the [grants](Self::grants_below_root) in the subzone at `point`.
+    pub async fn set_grants_inside(&self, point: u64, home: &str, grants: &[String]) -> Result<()> {
+        let inode = inside(point);
+        let grants = tuples_of(inode, grants)?;
+        let new = grants
+            .iter()
+            .flat_map(|it| at_home(home, it, inode))
+            .collect();
+        self.replace(inode, self.roles_on(inode).await?, new).await
+    }
+
+    /// Like `Places::way_to`, for an inode that may be a placeholder.
+    pub(super) async fn way_to_grant(&self, inode: u64) -> Result<Option<(String, Vec<u64>)>> {
+        if inode & INSIDE != INSIDE {
+            return self.places.way_to(inode).await;
+        }
+        let way = self.places.way_to(inode & !INSIDE).await?;
+        Ok(way.map(|(path, chain)| (path, [&chain[..], &[inode]].concat())))
+    }
+
+    /// In the zone `home`, moves the [roles](Self::roles_from_split) of a zone that becomes a subzone
+    /// to its mount point. The directory is restricted if it would otherwise open to more people.
+    pub async fn take_back_roles(&self, point: u64, home: &str, roles: &[String]) -> Result<()> {
+        let roles = tuples_of(point, roles)?;
+        let is_open = roles.iter().any(|it| {
+            holder_of(it) == Some((home, guest::EVERYONE))
+                && it.relation == Role::Editor.as_str()
+                && it.expires.is_none()
+        });
+        let mut new = Vec::from_iter(roles.iter().flat_map(|it| at_home(home, it, point)));
+        let (_, chain) = self
+            .places
+            .way_to(point)
+            .await?
+            .ok_or_else(guest::mount_ended)?;
+        let in_force = |chain| {
+            self.relation_store
+                .index()
+                .map(|it| it.grants(chain, self.clock.now()))
+        };
+        let (here, above) = (
+            in_force(&chain)?,
+            texts_of(in_force(&chain[..chain.len() - 1])?),
+        );
+        if here.iter().any(|tuple| tuple.relation == STOP) {
+            // The other roles had no effect, because their holders could not see the mount point.
+            new.retain(|it| is_barrier(it) || here.iter().any(|seen| seen.subject == it.subject));
+        }
+        let copies = texts_of(new.clone());
+        let has_all_above =
+            above.iter().any(|it| it == STOP) && above.iter().all(|it| copies.contains(it));
+        let mut old = self.roles_on(point).await?;
+        if (is_open || has_all_above) && old.iter().all(|it| it.relation != STOP) {
+            // The copy of a role above would outlive its original.
+            new.retain(|tuple| !above.contains(&text_of(tuple)));
+        } else {
+            new.push(parse(point, STOP)?);
+        }
+        old.retain(|tuple| !is_barrier(tuple));
+        self.replace(point, old, new).await
+    }
+
+    /// Takes from the directory that a split has left in the history whatever access its mount point has
+    /// lost since it had the roles `before`.
+    pub async fn narrow_former(&self, former: u64, point: u64, before: &[String]) -> Result<()> {
+        let now = tuples_of(former, &self.role_texts(&Context::system(), point).await?)?;
+        let mut lost = tuples_of(former, before)?;
+        lost.retain(|tuple| !is_barrier(tuple) && !now.contains(tuple));
+        self.replace(former, lost, now.into_iter().filter(is_barrier).collect())
+            .await
+    }
+}

@@ -1,0 +1,138 @@
+//! Tests webhooks and workflows below and above mounts.
+
+use std::collections::HashSet;
+
+use nexus_tests::{Cli, Home};
+use serde_json::Value;
+
+use crate::automation::{Receiver, enable, until};
+use crate::sharing::{key, ok};
+
+fn all(cli: &Cli, lines: &[&str]) {
+    for line in lines {
+        ok(cli, line);
+    }
+}
+
+#[test]
+fn a_webhook_gets_each_visible_change_of_its_subzones_once() {
+    let (home, receiver) = (Home::new(), Receiver::start());
+    let start = || home.start_with(&[("NEXUS_OUTBOUND_HOSTS", "127.0.0.1")]);
+    let node = start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    all(
+        &admin,
+        &[
+            "write -p /co/eng/ml/old x",
+            "mkdir /co/eng/secret",
+            "restrict /co/eng/secret",
+            "mkdir /co/other",
+            "zones split /co/other --independent",
+        ],
+    );
+    let added = ann.run(["webhooks", "add", "all", &receiver.url, "--path", "/co"]);
+    assert!(String::from_utf8_lossy(&added.stderr).contains("/co/other"));
+    all(
+        &admin,
+        &[
+            "zones split /co/eng",
+            "zones split /co/eng/ml",
+            "write /co/other/f x",
+            "write /co/eng/secret/f x",
+        ],
+    );
+    let mut ids = HashSet::new();
+    let mut write = |cli: &Cli, path: &str| {
+        cli.ok(["write", path, "x"]);
+        let event: Value = serde_json::from_str(&receiver.next().1).unwrap();
+        assert_eq!(event["subject"], path, "{event}");
+        assert_eq!(event["data"]["actor"], "user:admin");
+        assert!(ids.insert(event["id"].to_string()));
+    };
+    for path in ["/co/eng/ml/a", "/co/eng/b", "/co/c"] {
+        write(&admin, path);
+    }
+    let listed = until(&ann, "webhooks deliveries all", |it| it.contains("/co/c"));
+    assert!(listed.contains("/co/eng/ml/a"));
+    assert!(node.stop().success());
+    let node = start();
+    write(&node.cli(), "/co/eng/ml/d");
+}
+
+#[test]
+fn a_workflow_keeps_working_when_its_directory_is_split() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    all(
+        &admin,
+        &["write -p /co/in/old.md x", "write -p /co/in/.new/b.md x"],
+    );
+    let text = "on: { files: { paths: '**/*.md' } }\nsteps:\n\
+        - copy: { to: /copies/ }\n\
+        - write: { path: index.md, append: true, content: '{{ event.name }};' }";
+    enable(&ann, "/co/.nexus/workflows/index.yaml", text);
+    all(
+        &admin,
+        &[
+            "zones split /co",
+            "zones split /co/in",
+            "write /co/in/a.md one",
+        ],
+    );
+    node.kill();
+
+    let node = home.start();
+    let admin = node.cli();
+    until(&admin, "cat /co/index.md", |it| it == "a.md;");
+    ok(&admin, "mv /co/in/.new /co/in/new");
+    until(&admin, "cat /co/index.md", |it| it == "a.md;b.md;");
+    assert_eq!(ok(&admin, "cat /copies/a.md"), "one");
+    assert!(ok(&admin, "workflows list").contains("enabled"));
+
+    ok(&admin, "ln -s ../old.md /co/in/new/link");
+    ok(&admin, "mv /co/in/new/link /co/in/new/link.md");
+    until(&admin, "workflows executions --json", |it| {
+        it.contains("automation follows a symbolic link only")
+    });
+    assert_eq!(ok(&admin, "cat /co/index.md"), "a.md;b.md;");
+}
+
+#[test]
+fn automation_does_not_start_to_cross_a_border() {
+    let (home, receiver) = (Home::new(), Receiver::start());
+    let node = home.start_with(&[("NEXUS_OUTBOUND_HOSTS", "127.0.0.1")]);
+    let admin = node.cli();
+    let own = "/team/.nexus/workflows/own.yaml";
+    let on = "on: { tool: true }\ndescription: A test\nsteps:\n";
+    enable(
+        &admin,
+        own,
+        &format!("{on}- write: {{ path: out, content: x }}"),
+    );
+    let search = "- { name: s, search: { query: x } }\n\
+        - write: { path: found, content: '{{ steps.s.missing }}' }";
+    enable(
+        &admin,
+        "/.nexus/workflows/find.yaml",
+        &format!("{on}{search}"),
+    );
+    admin.ok(["webhooks", "add", "old", &receiver.url, "--path", "/team"]);
+    ok(&admin, "zones split /team --independent");
+
+    admin.run(["workflows", "run", own]);
+    until(&admin, "workflows executions --json", |it| {
+        it.contains("did not cross this mount")
+    });
+    admin.ok(["workflows", "enable", own]);
+    admin.ok(["workflows", "run", own]);
+    until(&admin, "cat /team/out", |it| it == "x");
+    ok(&admin, "workflows run find");
+    until(&admin, "cat /found", |it| {
+        it.contains("/team was not searched")
+    });
+    until(&admin, "webhooks list --json", |it| {
+        it.contains("/team is left out")
+    });
+    assert!(!ok(&admin, "webhooks deliveries old").contains("/team/out"));
+}

@@ -1,0 +1,157 @@
+//! Tests forks, merges and workspaces below and above mounts.
+
+use nexus_tests::{Cli, Home};
+
+use super::{lines, mount_both};
+use crate::sharing::{key, ok, refused};
+
+#[track_caller]
+fn all(cli: &Cli, script: &str) {
+    for line in script.split("; ") {
+        ok(cli, line);
+    }
+}
+
+#[test]
+fn a_fork_includes_nested_subzones_and_keeps_their_restrictions() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), key(&node, "ann"));
+    all(
+        &admin,
+        "write -p /co/a/b/f one; write -p /co/a/hr/pay high; write /co/g one",
+    );
+    all(
+        &admin,
+        "restrict /co/a/hr; fork /co /early; rm /early/a/b/f",
+    );
+    all(&admin, "zones split /co/a; zones split /co/a/b");
+    refused(&admin, "merge /early", "became a zone");
+    let tree = ok(&admin, "ls -R /co");
+    let ann = node.cli_with(&secret);
+    all(
+        &ann,
+        "fork /co /try; write /try/a/b/f two; write /try/g two",
+    );
+    assert_eq!(ok(&admin, "ls -R /co"), tree);
+
+    node.kill();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&secret));
+    assert_eq!(lines(&ann, "ls /try/a"), ["b/"]);
+    assert_eq!(ok(&admin, "cat /try/a/hr/pay"), "high");
+    ok(&admin, "write /co/g other");
+    ann.fails(["merge", "/try"]);
+    assert_eq!(ok(&ann, "cat /co/a/b/f"), "one");
+    ok(&ann, "write /try/g other");
+    assert!(ok(&ann, "merge /try").contains("/co/a/b/f"));
+    assert_eq!(ok(&ann, "cat /co/a/b/f"), "two");
+
+    all(
+        &admin,
+        "fork /try /again; restrict /again; share /again --with ann",
+    );
+    ann.fails(["write", "/again/a/b/f", "three"]);
+    all(
+        &admin,
+        "write /again/a/b/f three; merge /again; rm -r /again",
+    );
+    assert_eq!(ok(&ann, "cat /try/a/b/f"), "three");
+    refused(&ann, "rm -r /try/a", "split off");
+    all(
+        &ann,
+        "rm -r /try; fork /co/a /top; write /top/b/f four; merge /top",
+    );
+    refused(&ann, "rm /top", "not empty");
+    ok(&ann, "rm -r /top");
+    assert_eq!(ok(&ann, "cat /co/a/b/f"), "four");
+
+    all(
+        &ann,
+        "--session s fork /co /try; --session s write /co/g five",
+    );
+    assert!(ok(&ann, "undo --session s --on-conflict skip").contains("several zones"));
+    assert_eq!(ok(&ann, "cat /co/g"), "other");
+    ok(&ann, "rm -r /try");
+
+    ok(&admin, "zones create other --at /co/a/b/other");
+    refused(&admin, "fork /co /try", "contains a mount");
+    assert_eq!(lines(&admin, "ls /"), ["co/", "early/"]);
+    assert!(!ok(&admin, "--zone a ls /").contains("subfork"));
+}
+
+#[test]
+fn a_merge_needs_roles_only_on_what_it_changes_in_a_subzone() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    all(
+        &admin,
+        "write -p /co/a/open/f one; write /co/a/g one; restrict /co/a",
+    );
+    all(
+        &admin,
+        "share /co/a/open --with ann --as editor; zones split /co/a",
+    );
+    all(
+        &ann,
+        "fork /co /co.run-1; write /co.run-1/a/open/f two; merge /co.run-1",
+    );
+    assert_eq!(ok(&ann, "cat /co/a/open/f"), "two");
+    ok(&admin, "write /co.run-1/a/g two");
+    refused(&ann, "merge /co.run-1", "not shared with you");
+    ok(&admin, "share /co/a --with ann");
+    refused(&ann, "merge /co.run-1 --dry-run", "not shared with you");
+    assert_eq!(ok(&ann, "cat /co/a/g"), "one");
+}
+
+#[test]
+fn guests_fork_and_merge_below_borders_and_their_runs_are_private() {
+    let (home, other) = (Home::new(), Home::new());
+    let (node, peer) = (home.start(), other.start());
+    let admin = node.cli();
+    all(&peer.cli(), "mkdir /secret; fork /secret /secret-try");
+    for top in mount_both(&node, &peer) {
+        let script = "write -p @/d/f one; fork @/d @/try; write @/try/f two; merge @/try";
+        all(&admin, &script.replace('@', top));
+        assert_eq!(ok(&admin, &format!("cat {top}/d/f")), "two");
+        ok(&admin, &format!("workspaces register {top}/d"));
+        assert!(ok(&admin, "workspaces list").contains(&format!("{top}/d")));
+        let forks = ok(&admin, "workspaces forks");
+        assert!(
+            forks.contains(&format!("{top}/try")) && !forks.contains("secret"),
+            "{forks}"
+        );
+        refused(&admin, &format!("fork {top} /out"), "different zones");
+    }
+    let [ann, eve] = ["ann", "eve"].map(|name| node.cli_with(&key(&node, name)));
+    ok(&admin, "share /local --with everyone --as editor");
+    let agent = node.cli_with(&ok(&ann, "delegate agent:bot write /local --for 1h"));
+    all(
+        &agent,
+        "fork /local/d /local/d.run-1; write /local/d.run-1/f three",
+    );
+    assert_eq!(ok(&ann, "cat /local/d.run-1/f"), "three");
+    assert_eq!(lines(&eve, "ls /local"), ["d/", "try/"]);
+}
+
+#[test]
+fn undoing_a_merge_by_revision_names_its_part_in_a_subzone() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    all(
+        &cli,
+        "write -p /co/a/f one; write /co/g one; zones split /co/a; fork /co /try",
+    );
+    all(&cli, "write /try/a/f two; write /try/g two");
+    let merged = node
+        .http()
+        .post("/api/v2/merge", &serde_json::json!({"fork": "/try"}));
+    let undone = cli.run(["undo", &merged.ok().json()["revision"].to_string()]);
+    let said = String::from_utf8([undone.stdout, undone.stderr].concat()).unwrap();
+    assert_eq!(undone.status.code(), Some(4), "{said}");
+    let (_, advice) = said.split_once("this zone; run `nexus ").unwrap();
+    ok(&cli, advice.split('`').next().unwrap());
+    assert_eq!(ok(&cli, "cat /co/a/f") + &ok(&cli, "cat /co/g"), "oneone");
+}
