@@ -105,9 +105,9 @@ impl Terminal {
         self.suspended.lock().is_some()
     }
 
-    /// Returns whether the command must stay stopped after `bg`, because it would draw over the shell.
-    pub(crate) fn is_wanted_in_background(&self) -> bool {
-        self.is_suspended() && self.is_interactive.load(Ordering::Relaxed)
+    /// Returns whether the command goes on after `bg`. An interactive one would draw over the shell.
+    pub(crate) fn may_run_in_background(&self) -> bool {
+        self.is_suspended() && !self.is_interactive.load(Ordering::Relaxed)
     }
 
     /// Gives the user's terminal back to the shell, after the command has stopped.
@@ -119,7 +119,9 @@ impl Terminal {
         }
         let _floor = self.exclusive_use.lock();
         self.restore();
-        *self.suspended.lock() = Some(Instant::now());
+        // The lock is kept, so that whoever finds the terminal suspended also finds the job signalled.
+        let mut suspended = self.suspended.lock();
+        *suspended = Some(Instant::now());
         // This process catches the signal, and may always send it to itself.
         let _ = rustix::process::kill_current_process_group(rustix::process::Signal::TSTP);
     }

@@ -16,8 +16,11 @@ for keys, expected in zip(sys.argv[1::2], sys.argv[2::2]):
         assert select.select([terminal], [], [], 60)[0], f"no {expected} in {shown}"
         shown += os.read(terminal, 4096).decode()
 END
-    echo 'import signal; signal.signal(signal.SIGCONT, lambda *_: print("continued", flush=True))
-open("a", "w").close(); print("ready", flush=True); exit(int(input()))' > ~/job"#;
+    # Python would not run a handler for a signal that arrives just before a read blocks.
+    echo 'import signal; signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCONT])
+open("a", "w").close(); print("ready", flush=True)
+for _ in range(2): signal.sigwait([signal.SIGCONT]); print("continued", flush=True)
+exit(int(input()))' > ~/job"#;
 
 #[test]
 fn a_suspended_run_can_be_reviewed_and_continued() {

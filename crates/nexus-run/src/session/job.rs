@@ -7,16 +7,17 @@ use std::fs::File;
 use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitCode};
+use std::time::{Duration, Instant};
 
 use rustix::process::{self, Pid, Signal};
 use signal_hook::consts::{SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
-use signal_hook::iterator::SignalsInfo;
-use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
-use super::process::not_ignored;
+use super::process::{Signals, not_ignored, status};
 
 /// Set for the process that a stand-in has started.
 pub(super) const VARIABLE: &str = "NEXUS_RUN_JOB";
+/// How long a stand-in may take to react to a signal.
+const REACTION: Duration = Duration::from_secs(5);
 
 /// Makes this process a stand-in if it has a terminal, and returns the exit code. Otherwise returns `None`. A
 /// program that is going to start a [`Session`](crate::Session) calls this before it does anything else.
@@ -37,9 +38,24 @@ pub fn become_job() -> Option<ExitCode> {
     }))
 }
 
+/// Returns whether this process has a stand-in that is stopped, once that has reacted to its signals.
+pub(super) fn is_stopped() -> bool {
+    let (Some(_), Ok(stand_in)) = (std::env::var_os(VARIABLE), status("self", "PPid:")) else {
+        return false;
+    };
+    let started = Instant::now();
+    loop {
+        let state = status(&stand_in, "State:").unwrap_or_default();
+        if !state.starts_with(['R', 'D']) || started.elapsed() > REACTION {
+            return state.starts_with('T');
+        }
+        std::thread::park_timeout(Duration::from_millis(1));
+    }
+}
+
 fn stand_in() -> io::Result<ExitCode> {
     let forwarded = not_ignored(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGCONT])?;
-    let mut signals = SignalsInfo::<WithRawSiginfo>::new(forwarded.into_iter().chain([SIGCHLD]))?;
+    let mut signals = Signals::new(forwarded.into_iter().chain([SIGCHLD]))?;
     let (mut words, mut command) = (std::env::args_os(), Command::new(std::env::current_exe()?));
     let mut child = command
         .arg0(words.next().unwrap_or_default())

@@ -1,5 +1,6 @@
 //! What a command inherits from `nexus run`: its environment, its standard streams and its signals.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal, stderr, stdin, stdout};
@@ -10,7 +11,8 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use signal_hook::consts::{SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGSTOP, SIGTERM, SIGTSTP, SIGWINCH};
-use signal_hook::iterator::Signals;
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
 use crate::RUN_VARIABLE;
 use crate::paths::parent;
@@ -19,6 +21,8 @@ use crate::terminal::{self, Slave, Terminal};
 
 /// The time between asking the processes to end and killing them.
 pub(super) const GRACE: Duration = Duration::from_secs(3);
+
+pub(super) type Signals = SignalsInfo<WithRawSiginfo>;
 
 /// Returns the variables of a command. Of two with the same name, the later one counts.
 pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsString)> {
@@ -51,29 +55,62 @@ pub(super) fn signals() -> io::Result<Signals> {
 
 /// Leaves out the signals that are ignored, as under `nohup`. The command inherits that.
 pub(super) fn not_ignored(signals: &[i32]) -> io::Result<Vec<i32>> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let ignored = status
-        .lines()
-        .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    let is_caught = |signal: &i32| ignored.unwrap_or(0) >> (signal - 1) & 1 == 0;
+    let ignored = u64::from_str_radix(&status("self", "SigIgn:")?, 16);
+    let ignored = ignored.unwrap_or(0);
+    let is_caught = |signal: &i32| ignored >> (signal - 1) & 1 == 0;
     Ok(signals.iter().copied().filter(is_caught).collect())
 }
 
+/// Returns a field of a process's status, which is empty if the kernel lacks it.
+pub(super) fn status(process: &str, field: &str) -> io::Result<String> {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
+    let value = status.lines().find_map(|line| line.strip_prefix(field));
+    Ok(value.unwrap_or_default().trim().to_owned())
+}
+
+/// Returns whether this is the signal by which [`Terminal::suspend`] has stopped the rest of the job.
+#[expect(unsafe_code, reason = "the sender of a signal is in a union")]
+fn is_echo(signal: &libc::siginfo_t) -> bool {
+    (signal.si_signo, signal.si_code) == (SIGTSTP, libc::SI_USER)
+        // SAFETY: a signal with the code `SI_USER` has a sender.
+        && unsafe { signal.si_pid() }.cast_unsigned() == std::process::id()
+}
+
 /// Passes signals to `send` until `signals` is closed, and changes of the window's size to the terminal.
+///
+/// Signals are read late and not in the order of their arrival, and `SIGCONT` comes both from the shell and from the
+/// stand-in. So it is handled last, and only counts while the command is stopped and the job is not.
 pub(super) fn forward(signals: &mut Signals, terminal: Option<&Terminal>, send: impl Fn(i32)) {
-    for signal in signals {
-        match signal {
-            SIGWINCH => terminal.into_iter().for_each(Terminal::resize),
-            // The command has stopped already, and the terminal has told its own process group.
-            SIGTSTP if terminal.is_some_and(Terminal::is_suspended) => {}
-            SIGTSTP => send(SIGSTOP),
-            SIGCONT => {
-                terminal.map(Terminal::resume);
-                if !terminal.is_some_and(Terminal::is_wanted_in_background) {
+    let mut has_sent_stop = false;
+    while !signals.is_closed() {
+        let arrived = signals.wait().filter(|it| !is_echo(it));
+        let mut arrived: BTreeSet<i32> = arrived.map(|it| it.si_signo).collect();
+        let is_continued = arrived.remove(&SIGCONT);
+        for signal in arrived {
+            match signal {
+                SIGWINCH => terminal.into_iter().for_each(Terminal::resize),
+                SIGTSTP if terminal.is_some_and(Terminal::is_suspended) => {}
+                SIGTSTP => {
+                    has_sent_stop = true;
+                    send(SIGSTOP);
+                }
+                signal => send(signal),
+            }
+        }
+        match terminal {
+            _ if !is_continued => {}
+            // A late `SIGCONT` makes the kernel discard a `SIGTSTP` that is still pending.
+            None if super::job::is_stopped() => send(SIGSTOP),
+            None => send(SIGCONT),
+            Some(it) if !(has_sent_stop || it.is_suspended()) || super::job::is_stopped() => {
+                it.resize()
+            }
+            Some(it) => {
+                let is_unreported = std::mem::take(&mut has_sent_stop) && !it.is_suspended();
+                if it.resume() || it.may_run_in_background() || is_unreported {
                     send(SIGCONT);
                 }
             }
-            signal => send(signal),
         }
     }
 }
