@@ -45,4 +45,4 @@ pub use postgres::shared::RecordDatabase;
 pub use zones::ZoneDatabase;
 #[cfg(feature = "postgres")]
 #[doc(hidden)]
-pub use zones::member::{Connection, DatabaseMember, DatabaseNode, Lane, ZoneLease};
+pub use zones::member::{Connection, DatabaseMember, DatabaseNode, Following, Lane, ZoneLease};

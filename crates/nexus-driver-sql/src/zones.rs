@@ -29,6 +29,7 @@ use writer::Writer;
 mod batch;
 mod blobs;
 mod error;
+mod feed;
 mod group;
 mod lookups;
 pub(crate) mod member;
@@ -64,6 +65,8 @@ pub struct ZoneDatabase {
     writer: Writer,
     readers: Arc<Readers>,
     lookups: Lookups,
+    /// Receives the commits that are made through this handle.
+    feed: Option<feed::Feed>,
     /// For each zone name, the guard that invalidates the stores most recently returned for it.
     open: Arc<Mutex<HashMap<String, DropGuard>>>,
 }
@@ -131,6 +134,7 @@ impl ZoneDatabase {
             writer,
             lookups: Lookups::start(Arc::clone(&readers)),
             readers,
+            feed: None,
             open: Arc::default(),
         }
     }

@@ -17,12 +17,14 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::postgres::session::parsed;
 pub use directory::DatabaseNode;
 use directory::Directory;
+pub use following::Following;
 pub use leases::ZoneLease;
 pub use peers::{Connection, Lane};
 use peers::{Incoming, Peers};
 use term::{Registration, Term};
 
 mod directory;
+mod following;
 mod leases;
 mod peers;
 mod term;
@@ -172,7 +174,20 @@ impl DatabaseMember {
     /// Leases a zone, and creates it if it is new. Returns `None` while another node has it. An
     /// earlier lease of this node ends. If the call is cancelled, the zone is released.
     pub async fn lease(&self, zone: &str) -> Result<Option<ZoneLease>> {
-        self.term()?.lease(zone).await
+        let feed = zone.is_empty().then(|| self.shared.peers.feed.clone());
+        self.term()?.lease(zone, feed).await
+    }
+
+    /// Opens the root zone for reading, without a lease. `is_content` says by the first byte of a key
+    /// whether its row only locates immutable content. Such rows stay readable after the following
+    /// has ended, so that downloads can finish.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if the zone has no holder, or that node is unreachable or of an older release.
+    pub async fn follow_root(&self, is_content: fn(u8) -> bool) -> Result<Following> {
+        let (peers, directory) = (&self.shared.peers, Arc::clone(&self.shared.directory));
+        self.term()?.follow_root(peers, directory, is_content).await
     }
 
     /// Ends this node's lease of a zone, if it has one, after the changes that are already queued.
@@ -209,7 +224,7 @@ impl DatabaseMember {
     ///
     /// `Unavailable` within two seconds, with the fact `refused` if nothing listens at its address.
     pub async fn connect(&self, node: u64, lane: Lane) -> Result<Box<dyn Connection>> {
-        self.shared.peers.connect(node, lane).await
+        self.shared.peers.connect(node, lane as u8).await
     }
 
     /// Returns the streams that other nodes open, until the member is closed.

@@ -146,9 +146,13 @@ impl Metastore for Rows {
         self.limits().check_txn(&txn)?;
         self.barrier.pass().await?;
         let known = Arc::clone(&self.known);
+        let feed = (self.database.feed.clone()).map(|feed| (feed, Arc::<[_]>::from(&txn.ops[..])));
         let note = move |commit| {
             if let Commit::Applied(revision) = commit {
                 known.saw(revision);
+                if let Some((feed, ops)) = feed {
+                    _ = feed.send((revision, ops));
+                }
             }
             Ok(commit)
         };

@@ -59,6 +59,14 @@ impl Directory {
         self.cached(|it| (it.has_root && it.node.is_connected).then_some(it.node.id))
     }
 
+    /// Waits until `leader` is seen not to hold the root zone.
+    pub(super) async fn until_deposed(&self, leader: u64) {
+        let mut view = self.view.subscribe();
+        while self.leader() == Some(leader) {
+            _ = view.changed().await;
+        }
+    }
+
     pub(super) fn is_live(&self, term: i64) -> bool {
         self.cached(|it| (it.term == term).then_some(it.node.is_connected)) == Some(true)
     }

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::term::Term;
 use crate::zones::ZoneDatabase;
 use crate::zones::error::{failed, superseded};
+use crate::zones::feed::Feed;
 use crate::zones::position::count_write;
 use crate::zones::statement::query;
 use crate::zones::writer::Writer;
@@ -134,13 +135,19 @@ impl Drop for LeaseGuard {
 }
 
 impl Term {
-    pub(super) async fn lease(self: &Arc<Self>, zone: &str) -> Result<Option<ZoneLease>> {
+    pub(super) async fn lease(
+        self: &Arc<Self>,
+        zone: &str,
+        feed: Option<Feed>,
+    ) -> Result<Option<ZoneLease>> {
         let Some((guard, number)) = self.take(zone).await? else {
             return Ok(None);
         };
+        let mut database = guard.database();
+        database.feed = feed;
         // Only a statement that starts after the takeover sees the previous holder's last commit.
         let lease = ZoneLease {
-            stores: guard.database().into_stores(zone).await?,
+            stores: database.into_stores(zone).await?,
             number,
             writer: self.database.writer.clone(),
             ended: CancellationToken::clone(&guard.ended),

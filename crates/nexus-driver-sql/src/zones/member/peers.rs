@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::directory::Directory;
 use super::tls::{Identity, NAME};
+use crate::zones::feed::{self, Feed};
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 const HANDSHAKES_MAX: usize = 256;
@@ -31,6 +32,9 @@ pub enum Lane {
     Members = 2,
 }
 
+/// The lane of the root zone's feed, which the driver serves itself.
+pub(super) const FEED: u8 = 3;
+
 /// A stream between two nodes.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
@@ -41,6 +45,8 @@ pub(super) type Incoming = (Lane, Box<dyn Connection>);
 pub(super) struct Peers {
     identity: Identity,
     directory: Arc<Directory>,
+    /// This member's commits in the root zone.
+    pub(super) feed: Feed,
 }
 
 impl Peers {
@@ -48,10 +54,11 @@ impl Peers {
         Self {
             identity,
             directory,
+            feed: Feed::new(feed::BEHIND_MAX),
         }
     }
 
-    pub(super) async fn connect(&self, node: u64, lane: Lane) -> Result<Box<dyn Connection>> {
+    pub(super) async fn connect(&self, node: u64, lane: u8) -> Result<Box<dyn Connection>> {
         let deadline = Instant::now() + CONNECT_WITHIN;
         let address =
             (self.directory).find(|it| (it.node.id == node).then(|| it.node.address.clone()));
@@ -77,7 +84,7 @@ impl Peers {
             })
     }
 
-    async fn dial(&self, node: u64, address: &str, lane: Lane) -> io::Result<Box<dyn Connection>> {
+    async fn dial(&self, node: u64, address: &str, lane: u8) -> io::Result<Box<dyn Connection>> {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         let name = ServerName::try_from(NAME).map_err(io::Error::other)?;
@@ -85,7 +92,7 @@ impl Peers {
         if self.identify(stream.get_ref().1).await? != node {
             return Err(io::Error::other("the address leads to a different node"));
         }
-        stream.write_u8(lane as u8).await?;
+        stream.write_u8(lane).await?;
         stream.flush().await?;
         stream.read_u8().await?;
         Ok(Box::new(stream))
@@ -125,6 +132,14 @@ impl Peers {
         let mut stream = self.identity.acceptor.accept(socket).await?;
         self.identify(stream.get_ref().1).await?;
         let byte = stream.read_u8().await?;
+        if byte == FEED {
+            // The echo promises every later commit.
+            let commits = self.feed.subscribe();
+            stream.write_u8(byte).await?;
+            stream.flush().await?;
+            tokio::spawn(feed::send(commits, stream));
+            return Ok(());
+        }
         let lane = [Lane::Clients, Lane::Members]
             .into_iter()
             .find(|lane| *lane as u8 == byte)
