@@ -1,8 +1,8 @@
 //! [`Federation`]: the client methods that mount zones, and share directories between clusters.
 
 use nexus_api::{
-    Invitation, JoinZone, ListMounts, MountZone, Replicated, ReplicationLevel, ShareZone,
-    UnmountZone, UnshareZone, WaitForReplication, ZoneMount, ZoneShare, ask,
+    Invitation, JoinZone, ListMounts, MountFilter, MountZone, Replicated, ReplicationLevel,
+    ShareZone, UnmountZone, UnshareZone, WaitForReplication, ZoneMount, ZoneShare, ask,
 };
 use nexus_kernel::{Result, Revision};
 use nexus_macros::compile_once;
@@ -126,5 +126,26 @@ impl Federation<'_> {
     /// listed with its problem.
     pub async fn mounts(&self) -> Result<Vec<ZoneMount>> {
         self.0.call(ListMounts::default()).await
+    }
+
+    /// Returns whether a path is the mount point of anything but a subzone.
+    ///
+    /// # Errors
+    ///
+    /// Returns `NotFound` if the directory above the path does not exist.
+    pub async fn is_border(&self, path: &str) -> Result<bool> {
+        let above = path.rfind('/').map(|end| path[..end.max(1)].to_owned());
+        // A node without subzones ignores the filter, and so lists all of its mounts.
+        let list = ask!(ListMounts {
+            path: above,
+            unchecked: true,
+            only: MountFilter::Borders
+        });
+        Ok(self
+            .0
+            .call(list)
+            .await?
+            .iter()
+            .any(|mount| mount.path == path))
     }
 }

@@ -37,7 +37,6 @@ impl Drop for Coherence {
 }
 
 /// Sends invalidations to the kernel and tracks which revision they have reached.
-#[derive(Default)]
 pub(crate) struct Invalidator {
     /// Empty until the zone is mounted.
     notifier: OnceLock<Notifier>,
@@ -45,10 +44,9 @@ pub(crate) struct Invalidator {
     told: AtomicU64,
     /// The number of queued messages.
     queued: AtomicUsize,
-    /// `None` if the kernel uses the zone's own inode numbers.
-    renumber: Option<Renumber>,
+    renumber: Renumber,
     /// Is called for a split before its revision counts as notified, and possibly again.
-    on_split: Option<OnSplit>,
+    on_split: OnSplit,
 }
 
 pub(crate) type OnSplit = Box<dyn Fn(Split) + Send + Sync>;
@@ -78,7 +76,7 @@ impl Split {
     }
 }
 
-/// Returns the kernel's number for an inode of a mounted zone, if the kernel may know the inode.
+/// Returns the kernel's number for an inode of the zone, if the kernel may know the inode.
 pub(crate) type Renumber = Box<dyn Fn(Ino) -> Option<Ino> + Send + Sync>;
 
 /// Data that the kernel may have cached and that is now out of date. The variants are in the order
@@ -94,6 +92,8 @@ enum Stale {
     Name(INodeNo, String),
     Attributes(INodeNo),
     Content(INodeNo),
+    /// Like `Content`, by the kernel's number instead of the zone's.
+    ShownContent(INodeNo),
 }
 
 /// A message to the thread that notifies the kernel.
@@ -192,20 +192,22 @@ async fn follow(
 }
 
 impl Invalidator {
-    pub(crate) fn new(renumber: Option<Renumber>, on_split: OnSplit) -> Self {
+    pub(crate) fn new(renumber: Renumber, on_split: OnSplit) -> Self {
         Self {
             renumber,
-            on_split: Some(on_split),
-            ..Self::default()
+            on_split,
+            notifier: OnceLock::new(),
+            told: AtomicU64::new(0),
+            queued: AtomicUsize::new(0),
         }
     }
 
     /// Returns whether a commit is a split, after which all that the kernel knows is still valid.
     fn note_split(&self, record: &Record) -> bool {
-        let (Some(split), Some(on_split)) = (Split::of(record), &self.on_split) else {
+        let Some(split) = Split::of(record) else {
             return false;
         };
-        on_split(split);
+        (self.on_split)(split);
         true
     }
 
@@ -278,7 +280,7 @@ impl Invalidator {
     /// Makes the kernel write back the dirty mapped pages of a file and drop its cached content
     /// (`fuse_reverse_inval_inode` in `fs/fuse/inode.c`).
     pub(crate) async fn invalidate_content(self: &Arc<Self>, ino: Ino) {
-        let content = Stale::Content(INodeNo(ino.0));
+        let content = Stale::ShownContent(INodeNo(ino.0));
         if let Err(error) = self.invalidate_now(BTreeSet::from([content])).await {
             tracing::error!(%ino, ?error, "cannot invalidate the kernel's cache of a file; reads may return stale content");
         }
@@ -309,10 +311,11 @@ impl Invalidator {
         let (Stale::PendingLookups(ino)
         | Stale::Name(ino, _)
         | Stale::Attributes(ino)
-        | Stale::Content(ino)) = stale;
-        let ino = match &self.renumber {
-            None => *ino,
-            Some(renumber) => match renumber(Ino(ino.0)) {
+        | Stale::Content(ino)
+        | Stale::ShownContent(ino)) = stale;
+        let ino = match stale {
+            Stale::ShownContent(_) => *ino,
+            _ => match (self.renumber)(Ino(ino.0)) {
                 Some(ino) => INodeNo(ino.0),
                 None => return,
             },
@@ -322,7 +325,7 @@ impl Invalidator {
             Stale::Name(_, name) => notifier.inval_entry(ino, OsStr::new(name)),
             // A negative offset keeps the cached content.
             Stale::Attributes(_) => notifier.inval_inode(ino, -1, 0),
-            Stale::Content(_) => notifier.inval_inode(ino, 0, 0),
+            Stale::Content(_) | Stale::ShownContent(_) => notifier.inval_inode(ino, 0, 0),
         };
         if let Err(error) = told {
             // The zone has most likely been unmounted.

@@ -56,4 +56,6 @@ mod zones;
 pub use mount::Mount;
 pub use nexus_types::PastContent;
 pub use options::{Locks, Options};
-pub use volume::{Caller, MountedVolume, Name, PastState, PastVolume, Volume, VolumeFile};
+pub use volume::{
+    Caller, MountedVolume, Name, PastState, PastVolume, RenameAcross, Volume, VolumeFile,
+};

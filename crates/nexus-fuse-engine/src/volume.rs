@@ -76,6 +76,14 @@ pub trait Volume: Send + Sync + 'static {
     /// Renames or moves a directory entry.
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()>;
 
+    /// Moves an entry between a zone and its subzones, and returns its new inode if that is known.
+    /// `name` is the end of the move that is in this volume.
+    ///
+    /// Fails with the fact `zone_mount` if the entry must be copied instead.
+    async fn rename_across(&self, _name: Name<'_>, _rename: &RenameAcross) -> Result<Option<Ino>> {
+        Err(different_zones().with(NO_PATHS, true))
+    }
+
     /// Creates a hard link to a file or symbolic link.
     async fn link(&self, ino: Ino, to: Name<'_>) -> Result<Stat>;
 
@@ -168,6 +176,30 @@ pub struct MountedVolume {
     pub volume: Arc<dyn Volume>,
     /// The inode of the mounted directory in that zone.
     pub top: Ino,
+}
+
+/// A rename between zones. Its paths are those of the outermost zone.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RenameAcross {
+    /// The old path.
+    pub from: String,
+    /// The new path.
+    pub to: String,
+    /// What to do when the new path exists.
+    pub replace: Replace,
+    /// The mount points between the two paths, all of which must lead to subzones.
+    pub points: Vec<String>,
+    /// Whether the change must count as the outermost volume's [own](Volume::is_own).
+    pub is_for_outermost: bool,
+}
+
+/// The fact with which a volume says that it cannot make a [`RenameAcross`].
+pub(crate) const NO_PATHS: &str = "no_paths";
+
+/// Returns the error that programs get as `EXDEV`.
+pub(crate) fn different_zones() -> Error {
+    Error::unsupported("the paths are in different zones; copy instead").with("zone_mount", true)
 }
 
 /// Returns the error for an attempt to change a past state.

@@ -18,12 +18,13 @@ use nexus_types::{
     SetAttributes, Stat, Version,
 };
 
-use crate::volume::{Caller, Name, Volume, VolumeFile};
+use crate::volume::{Caller, Name, Volume, VolumeFile, different_zones};
 
 use file::{MovableFile, Opened};
 use table::{Entered, Table, ZoneId};
 
 mod file;
+mod renaming;
 mod table;
 
 /// A volume extended with the zones that are mounted in it.
@@ -51,16 +52,8 @@ impl Located {
         self
     }
 
-    /// Refuses to join two zones by a rename or a hard link. Programs get `EXDEV`.
-    fn check_same_zone(&self, other: &Self) -> Result<()> {
-        let [one, other] = [self, other].map(|it| it.zone.as_ref().map(|zone| zone.point()));
-        if one == other {
-            return Ok(());
-        }
-        Err(
-            Error::unsupported("the paths are in different zones; copy instead")
-                .with("zone_mount", true),
-        )
+    fn zone_id(&self) -> ZoneId {
+        self.zone.as_deref().map(Entered::point)
     }
 }
 
@@ -108,7 +101,7 @@ impl WithZones {
         }
     }
 
-    /// Makes a request, and repeats it if it failed because a split has moved one of its inodes.
+    /// Makes a request, and repeats it if it failed because one of its inodes has changed zones.
     async fn following<T, F, const N: usize>(
         &self,
         inodes: [Ino; N],
@@ -119,11 +112,13 @@ impl WithZones {
     {
         loop {
             self.table.move_open_files().await;
+            self.table.await_arrival(&inodes).await;
             let before = inodes.map(|ino| (ino, self.table.place(ino)));
             let error = match request().await {
                 Err(error) if is_gone(&error) || error.fact("zone_mount").is_some() => error,
                 result => return result,
             };
+            self.table.await_arrival(&inodes).await;
             if !Box::pin(self.has_any_moved(&before)).await {
                 return Err(error);
             }
@@ -265,7 +260,10 @@ impl Volume for WithZones {
                 self.directory(from.0).await?.for_change(),
                 self.directory(to.0).await?,
             );
-            source.check_same_zone(&target)?;
+            if source.zone_id() != target.zone_id() {
+                return Box::pin(self.rename_between([&source, &target], [from, to], replace))
+                    .await;
+            }
             let (from, to) = ((source.ino, from.1), (target.ino, to.1));
             source.volume.rename(from, to, replace).await
         })
@@ -278,7 +276,9 @@ impl Volume for WithZones {
                 self.inode(ino).await?.for_change(),
                 self.directory(parent).await?,
             );
-            file.check_same_zone(&parent)?;
+            if file.zone_id() != parent.zone_id() {
+                return Err(different_zones());
+            }
             self.shown(&file, file.volume.link(file.ino, (parent.ino, name)).await?)
         })
         .await
@@ -372,9 +372,15 @@ impl Volume for WithZones {
 
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
         let open = || self.open_in_zone(ino, mode, truncate);
-        let opened = self.following([ino], open).await?;
-        let file = MovableFile::new(self.clone(), ino, (mode, truncate), opened);
-        Ok(file)
+        loop {
+            let opened = self.following([ino], open).await?;
+            let file = MovableFile::new(self.clone(), ino, (mode, truncate), opened);
+            // A rename that began in the meantime may not have seen this open file.
+            self.table.await_arrival(&[ino]).await;
+            if !file.is_left_behind().await {
+                return Ok(file);
+            }
+        }
     }
 
     async fn sync(&self) -> Result<()> {

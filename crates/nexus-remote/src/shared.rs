@@ -30,6 +30,8 @@ pub(crate) struct Shared {
     pub(crate) clock: Arc<dyn Clock>,
     /// The client, without a caller's session or program name.
     pub(crate) client: Client,
+    /// The client of the outermost zone, and the request id of its volume.
+    pub(crate) outermost: (Client, String),
     pub(crate) request_id: String,
     /// This mount's actor, as it appears in the operation log.
     pub(crate) actor: String,

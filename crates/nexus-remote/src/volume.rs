@@ -6,8 +6,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use nexus_client::{Client, Inodes, LogQuery, Opened};
-use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeFile};
+use nexus_client::{Client, Inodes, LogQuery, MoveOptions, Opened};
+use nexus_fuse_engine::{
+    Caller, MountedVolume, Name, PastVolume, RenameAcross, Volume, VolumeFile,
+};
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::{
     At, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode, QuotaUse, Record,
@@ -313,6 +315,44 @@ impl Volume for RemoteVolume {
         with_retries(self.shared.patience, rename).await?;
         call.renamed(from, to);
         Ok(())
+    }
+
+    async fn rename_across(&self, name: Name<'_>, rename: &RenameAcross) -> Result<Option<Ino>> {
+        let (client, outermost_id) = &self.shared.outermost;
+        let id = if rename.is_for_outermost {
+            outermost_id
+        } else {
+            &self.shared.request_id
+        };
+        let Caller { session, program } = &self.caller;
+        let client = client.acting_for(session.as_deref(), program.as_deref());
+        let client = client.with_header("x-request-id", id)?;
+        let mounts = client.federation();
+        for point in &rename.points {
+            match self.ask(|| mounts.is_border(point)).await {
+                Ok(false) => {}
+                // The new error says that nothing was applied, even after a timeout.
+                Err(error) if error.kind() == Kind::Unavailable => {
+                    return Err(
+                        Error::unavailable("cannot list the mounts; try again").because(error)
+                    );
+                }
+                _ => {
+                    let error = Error::unsupported("the rename leaves the tree; copy instead");
+                    return Err(error.with("zone_mount", point));
+                }
+            }
+        }
+        let options = MoveOptions {
+            replace: rename.replace,
+            ..MoveOptions::default()
+        };
+        let _call = self.cache().begin_change(&[name], None);
+        // The client repeats the call itself, under an idempotency key.
+        let renamed = client.rename(&rename.from, &rename.to, options);
+        let changed = Retry::new(self.shared.patience).once(renamed).await?;
+        let ino = changed.stat.map(|stat| Ino(stat.ino));
+        Ok(ino.inspect(|ino| self.shared.prefetching.invalidate(ino.0)))
     }
 
     async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::BoxStream;
-use nexus_fuse_engine::{Caller, MountedVolume, Name, Volume, VolumeFile};
+use nexus_fuse_engine::{Caller, MountedVolume, Name, RenameAcross, Volume, VolumeFile};
 use nexus_kernel::{Kind, Outcome, Result, Revision, Timestamp};
 use nexus_types::{
     At, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode, QuotaUse, Record,
@@ -246,6 +246,13 @@ impl Volume for WriteBehindVolume {
         }
         let rename = self.remote.rename(from, to, replace);
         self.change_names(&[from, to], rename).await
+    }
+
+    async fn rename_across(&self, name: Name<'_>, rename: &RenameAcross) -> Result<Option<Ino>> {
+        self.keep_if_open(name).await;
+        self.behind.end_lease();
+        self.change_names(&[name], self.remote.rename_across(name, rename))
+            .await
     }
 
     async fn link(&self, ino: Ino, to: Name<'_>) -> Result<Stat> {

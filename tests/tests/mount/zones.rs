@@ -176,3 +176,69 @@ fn working_directories_and_open_files_survive_splits() {
         mounted.unmount();
     }
 }
+
+/// Renames between `.`, `a`, `a/b` and `c`, and checks what a program can observe.
+const RENAMES: &str = r#"python3 - <<'END'
+import os
+read = lambda path: open(path).read()
+log, at = os.open("log", os.O_CREAT | os.O_RDWR | os.O_APPEND), "log"
+number = os.fstat(log).st_ino
+for count, to in enumerate(["a/log", "a/b/log", "c/log", "log", "a/log"], 1):
+    os.write(log, b"x")
+    os.rename(at, to)
+    assert "log" not in os.listdir(os.path.dirname(at) or ".")
+    assert (read(to), os.stat(to).st_ino) == ("x" * count, number)
+    at = to
+with open("c/old", "w") as old: old.write("old")
+old = open("c/old", "r+b", 0)
+os.rename(at, "c/old")
+assert old.read() == b"old"
+old.write(b"lost"); old.close()
+os.write(log, b"y")
+os.makedirs("d/e"); os.symlink("e/f", "d/link"); os.rename("c/old", "d/e/f")
+inside = os.open("d/e", os.O_RDONLY)
+os.rename("d", "a/b/d")
+os.rename("a/b/d/link", "link")
+os.mkdir("made", dir_fd=inside)
+os.write(log, b"z"); os.fsync(log)
+assert (sorted(os.listdir("a/b/d/e")), os.readlink("link")) == (["f", "made"], "e/f")
+END
+git init -q && echo text > f && git add f && git mv f a/b/f && git fsck 2>/dev/null
+git status --short --untracked-files=no && cat a/b/d/e/f"#;
+
+#[test]
+fn renames_between_subzones_are_like_those_on_a_disk() {
+    let (home, disk) = (Home::new(), tempfile::tempdir().unwrap());
+    let expected = sh(disk.path(), &format!("mkdir -p a/b c\n{RENAMES}"));
+    let own = home.mount_point();
+    fs::create_dir(&own).unwrap();
+    let node = home.start_with(&[("NEXUS_MOUNT_DIRECTORY", own.to_str().unwrap())]);
+    let cli = node.cli();
+    ok(&cli, "mkdir -p /a/b /c");
+    for path in ["/a", "/a/b", "/c"] {
+        ok(&cli, &format!("zones split {path}"));
+    }
+    let check = |root: &std::path::Path| {
+        sh(root, "rm -rf .git link a/b/*");
+        assert_eq!(sh(root, RENAMES), expected);
+        assert_eq!(ok(&cli, "cat /a/b/d/e/f"), "xxxxxyz");
+    };
+    check(&own);
+    for options in [&[][..], &["--relaxed"]] {
+        let mounted = Remote::mount_with(node.cli(), options);
+        check(mounted.root());
+        mounted.unmount();
+    }
+
+    sh(&own, "echo 1 > linked && ln linked twice");
+    let locked = fs::File::create(own.join("locked")).unwrap();
+    locked.lock().unwrap();
+    for name in ["linked", "locked"] {
+        assert_eq!(
+            errno(fs::rename(own.join(name), own.join("c/f"))),
+            Errno::XDEV.raw_os_error()
+        );
+    }
+    drop(locked);
+    assert!(node.stop().success());
+}

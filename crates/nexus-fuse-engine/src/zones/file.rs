@@ -1,4 +1,4 @@
-//! An open file, which is opened again in the new zone when a split moves it.
+//! An open file, which is opened again in the new zone when a split or a rename moves it.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Revision};
-use nexus_types::{FileLock, Ino, OpenMode};
-use tokio::sync::RwLock;
+use nexus_types::{FileLock, FileLockKind, Ino, OpenMode};
+use tokio::sync::{RwLock, RwLockWriteGuard};
 
 use super::table::{Entered, ZoneId};
 use super::{WithZones, is_gone};
-use crate::volume::VolumeFile;
+use crate::volume::{VolumeFile, different_zones};
 
 pub(super) struct MovableFile {
     zones: WithZones,
@@ -21,7 +21,7 @@ pub(super) struct MovableFile {
     pub(super) ino: Ino,
     mode: OpenMode,
     version: u64,
-    /// `None` once the file is closed.
+    /// `None` once the file is closed, or if a rename has lost track of it.
     opened: RwLock<Option<Opened>>,
     /// Whether the file was written since its last flush.
     is_written: AtomicBool,
@@ -43,7 +43,61 @@ impl Opened {
 }
 
 fn closed() -> Error {
-    Error::invalid("the file is closed; open it again")
+    Error::conflict("the file is closed, or may have moved to another zone; open it again")
+}
+
+/// A file whose requests wait while it is renamed into another zone.
+pub(super) struct Paused<'a> {
+    file: &'a MovableFile,
+    opened: RwLockWriteGuard<'a, Option<Opened>>,
+    former: Option<Opened>,
+}
+
+impl Paused<'_> {
+    /// Makes later requests fail unless the rename's outcome becomes known, so that no write goes to a
+    /// removed file.
+    pub(super) fn detach(&mut self) {
+        self.former = self.opened.take();
+    }
+
+    pub(super) fn stay(mut self) {
+        *self.opened = self.former;
+    }
+
+    pub(super) async fn follow(mut self) {
+        let (file, Some(former)) = (self.file, self.former.take()) else {
+            return;
+        };
+        if file.has_left(&former) {
+            match file.zones.open_in_zone(file.ino, file.mode, false).await {
+                Ok(successor) => *self.opened = Some(successor),
+                Err(error) => {
+                    tracing::warn!(?error, ino = %file.ino, "cannot reopen a file after a rename")
+                }
+            }
+        }
+        file.close_former(former).await;
+    }
+}
+
+async fn is_locked(file: &dyn VolumeFile) -> Result<bool> {
+    for kind in [FileLockKind::Flock, FileLockKind::Fcntl] {
+        let of_nobody = FileLock {
+            kind,
+            owner: u64::MAX,
+            range: 0..i64::MAX.cast_unsigned(),
+            exclusive: true,
+            process: 0,
+        };
+        if file
+            .lock_in_the_way(&of_nobody, Duration::ZERO)
+            .await?
+            .is_some()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Makes a call on the open file, and repeats it in the new zone if a split has moved the file.
@@ -92,23 +146,59 @@ impl MovableFile {
         Ok(table.place(self.ino).0 != zone)
     }
 
+    fn has_left(&self, opened: &Opened) -> bool {
+        opened.zone_id() != self.zones.table.place(self.ino).0
+    }
+
+    pub(super) async fn is_left_behind(&self) -> bool {
+        self.opened
+            .read()
+            .await
+            .as_ref()
+            .is_some_and(|it| self.has_left(it))
+    }
+
+    /// Commits the file's writes, and holds back further requests. A lock cannot follow the file, so it
+    /// prevents the rename.
+    pub(super) async fn pause(&self, may_be_locked: bool) -> Result<Paused<'_>> {
+        let opened = self.opened.write().await;
+        if let Some(Opened { file, .. }) = &*opened {
+            if may_be_locked && is_locked(&**file).await? {
+                return Err(different_zones());
+            }
+            match self.is_only_truncated.load(Ordering::Acquire) {
+                true => file.fsync().await?,
+                false => file.flush().await?,
+            }
+            self.is_only_truncated.store(false, Ordering::Release);
+        }
+        Ok(Paused {
+            file: self,
+            opened,
+            former: None,
+        })
+    }
+
     /// Reopens the file if it is known to be in another zone now.
     pub(super) async fn reopen(&self) -> Result<()> {
-        let has_moved = |it: &Opened| it.zone_id() != self.zones.table.place(self.ino).0;
-        if !self.opened.read().await.as_ref().is_some_and(has_moved) {
+        if !self.is_left_behind().await {
             return Ok(());
         }
         let mut guard = self.opened.write().await;
-        let Some(opened) = guard.as_mut().filter(|it| has_moved(it)) else {
+        let Some(opened) = guard.as_mut().filter(|it| self.has_left(it)) else {
             return Ok(());
         };
         let successor = self.zones.open_in_zone(self.ino, self.mode, false).await?;
         opened.file.move_writes_to(&*successor.file).await?;
-        let former = std::mem::replace(opened, successor);
+        self.close_former(std::mem::replace(opened, successor))
+            .await;
+        Ok(())
+    }
+
+    async fn close_former(&self, former: Opened) {
         if let Err(error) = former.file.close().await {
             tracing::debug!(?error, ino = %self.ino, "cannot close a file in its former zone");
         }
-        Ok(())
     }
 
     fn note_write(&self) {
@@ -209,7 +299,9 @@ impl VolumeFile for MovableFile {
             true => self.flush().await,
             false => Ok(()),
         };
-        let Some(opened) = self.opened.write().await.take() else {
+        // A rename into another zone must wait for what closing commits.
+        let mut guard = self.opened.write().await;
+        let Some(opened) = guard.take() else {
             return flushed;
         };
         match opened.file.close().await {

@@ -5,7 +5,7 @@
 //! forks. This table allocates them downward from the largest, one for each part of each mounted
 //! zone, and keeps the low bits.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -16,14 +16,16 @@ use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_types::{At, Ino};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Mutex as AsyncMutex, SetOnce};
+use tokio::sync::{Mutex as AsyncMutex, SetOnce, watch};
 
 use crate::coherence::{Coherence, Invalidator};
 use crate::history::numbers::{STATE_MAX, in_part, part_of};
 use crate::volume::{MountedVolume, Name, Volume};
 
+mod renames;
 mod splits;
 
+pub(super) use renames::InTransit;
 use splits::{Following, SplitOff, on_split};
 
 /// A mounted zone, named by the kernel's number for its mount point, or `None` for the outermost one.
@@ -43,6 +45,8 @@ pub(crate) struct Table {
     notifier: SetOnce<Notifier>,
     home_news: Arc<Invalidator>,
     following: Following,
+    /// The kernel's numbers for the inodes that a rename is taking to another zone.
+    in_transit: watch::Sender<HashSet<Ino>>,
     uses: AtomicU64,
     this: Weak<Self>,
 }
@@ -58,8 +62,12 @@ struct Numbers {
     splits: HashMap<Ino, SplitOff>,
     /// The kernel's numbers for their mount points, which are those of the former directories.
     former: HashMap<(ZoneId, Ino), Ino>,
-    /// Where the inodes that are known to have moved in a split are now, by the kernel's number.
+    /// Where the inodes that are known to have changed zones are now, by the kernel's number.
     moved: HashMap<Ino, (ZoneId, Ino)>,
+    /// The kernel's numbers that renames between zones have given or taken, by the inode's first zone.
+    renamed: HashMap<(ZoneId, Ino), Option<Ino>>,
+    /// How many spare numbers are in use.
+    spares: u64,
 }
 
 struct Point {
@@ -110,7 +118,11 @@ impl Numbers {
         {
             return Some(point);
         }
-        match self.first_zone(zone, ino) {
+        let first = self.first_zone(zone, ino);
+        if let Some(renamed) = self.renamed.get(&(first, ino)) {
+            return *renamed;
+        }
+        match first {
             Some(point) => Some(in_part(*self.allocated.get(&(point, part_of(ino)))?, ino)),
             None => self.origin(ino).is_none().then_some(ino),
         }
@@ -120,7 +132,18 @@ impl Numbers {
         if let Some(known) = self.known(zone, ino) {
             return Some(known);
         }
-        let key = (self.first_zone(zone, ino)?, part_of(ino));
+        let first = self.first_zone(zone, ino);
+        if self.renamed.contains_key(&(first, ino)) {
+            return self.allocate_spare(zone, ino);
+        }
+        self.in_part_of(first?, ino)
+    }
+
+    fn in_part_of(&mut self, point: Ino, ino: Ino) -> Option<Ino> {
+        let key = (point, part_of(ino));
+        if let Some(part) = self.allocated.get(&key) {
+            return Some(in_part(*part, ino));
+        }
         let count = u32::try_from(self.parts.len()).ok();
         let part = STATE_MAX - count.filter(|count| *count < STATE_MAX / 2)?;
         self.allocated.insert(key, part);
@@ -137,6 +160,12 @@ impl Numbers {
     }
 }
 
+fn news_of(table: &Weak<Table>, zone: ZoneId) -> Arc<Invalidator> {
+    let (on_split, table) = (on_split(table, zone), Weak::clone(table));
+    let renumber = move |inner: Ino| table.upgrade()?.numbers.read().known(zone, inner);
+    Arc::new(Invalidator::new(Box::new(renumber), on_split))
+}
+
 impl Table {
     pub(super) fn new(home: Arc<dyn Volume>, at: At) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
@@ -145,8 +174,9 @@ impl Table {
             numbers: RwLock::default(),
             open: Mutex::default(),
             notifier: SetOnce::new(),
-            home_news: Arc::new(Invalidator::new(None, on_split(this, None))),
+            home_news: news_of(this, None),
             following: Following::default(),
+            in_transit: watch::Sender::new(HashSet::new()),
             uses: AtomicU64::new(0),
             this: Weak::clone(this),
         })
@@ -173,14 +203,11 @@ impl Table {
     }
 
     fn new_point(&self, ino: Ino) -> Arc<Point> {
-        let table = Weak::clone(&self.this);
-        let renumber = move |inner: Ino| table.upgrade()?.numbers.read().known(Some(ino), inner);
-        let news = Invalidator::new(Some(Box::new(renumber)), on_split(&self.this, Some(ino)));
         Arc::new(Point {
             ino,
             name: Mutex::new((ino, String::new())),
             top: OnceLock::new(),
-            news: Arc::new(news),
+            news: news_of(&self.this, Some(ino)),
             opening: AsyncMutex::default(),
         })
     }

@@ -55,6 +55,15 @@ impl RemoteVolume {
     /// Returns `Unauthenticated` if the node rejects the key, and `Unavailable` if the node cannot
     /// be reached.
     pub async fn start(client: Client, options: Options) -> Result<Self> {
+        let outermost = (client.clone(), options.request_id.clone());
+        Self::start_within(outermost, client, options).await
+    }
+
+    async fn start_within(
+        outermost: (Client, String),
+        client: Client,
+        options: Options,
+    ) -> Result<Self> {
         let who = client.whoami().await?;
         let inodes = client.inodes(options.durability);
         let open = OpenFiles::start(inodes.clone());
@@ -67,6 +76,7 @@ impl RemoteVolume {
             prefetching: Prefetching::default(),
             contents: OnceLock::new(),
             locks,
+            outermost,
             client: client.clone(),
             clock: options.clock,
             request_id: options.request_id,
@@ -101,7 +111,8 @@ impl RemoteVolume {
         options: Options,
         point: Ino,
     ) -> Result<MountedVolume> {
-        let (volume, top) = Self::start_below(client, options, point).await?;
+        let outermost = (client.clone(), options.request_id.clone());
+        let (volume, top) = Self::start_below(outermost, client, options, point).await?;
         let volume = Arc::new(volume);
         Ok(MountedVolume { volume, top })
     }
@@ -114,14 +125,21 @@ impl RemoteVolume {
             clock: Arc::clone(&self.shared.clock),
             request_id: self.shared.request_id.clone(),
         };
-        let (volume, top) = Self::start_below(&self.shared.client, options, point).await?;
+        let outermost = self.shared.outermost.clone();
+        let (volume, top) =
+            Self::start_below(outermost, &self.shared.client, options, point).await?;
         if let Some(cache) = self.shared.contents.get() {
             volume.cache_contents_in(Arc::clone(cache));
         }
         Ok((volume, top))
     }
 
-    async fn start_below(client: &Client, mut options: Options, point: Ino) -> Result<(Self, Ino)> {
+    async fn start_below(
+        outermost: (Client, String),
+        client: &Client,
+        mut options: Options,
+        point: Ino,
+    ) -> Result<(Self, Ino)> {
         // Two mounts can lead to the same files, and each must hear of the other's changes.
         let mount = options.request_id.split('.').next().unwrap_or_default();
         options.request_id = format!("{mount}.{}", ENTERED.fetch_add(1, Ordering::Relaxed));
@@ -129,7 +147,7 @@ impl RemoteVolume {
             .through_mount(point.0)
             .with_header("x-request-id", &options.request_id)?;
         let top = Ino(client.stat("/", latest()).await?.ino);
-        Ok((Self::start(client, options).await?, top))
+        Ok((Self::start_within(outermost, client, options).await?, top))
     }
 
     /// Returns the same volume with its changes attributed to `caller`.

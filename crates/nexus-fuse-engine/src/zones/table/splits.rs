@@ -140,6 +140,11 @@ impl Table {
         files.remove(&std::ptr::from_ref(file).addr());
     }
 
+    pub(in crate::zones) fn open_files(&self) -> Vec<Arc<MovableFile>> {
+        let files = self.following.files.lock();
+        files.values().filter_map(Weak::upgrade).collect()
+    }
+
     /// Returns once the open files have followed the splits that are known.
     pub(in crate::zones) async fn move_open_files(&self) {
         if self.following.pending.load(Ordering::Acquire) > 0 {
@@ -153,9 +158,7 @@ impl Table {
         if pending == 0 {
             return;
         }
-        let files: Vec<_> = self.following.files.lock().values().cloned().collect();
-        for file in files {
-            let Some(file) = file.upgrade() else { continue };
+        for file in self.open_files() {
             self.look_in_later_zones(file.ino).await;
             if let Err(error) = file.reopen().await {
                 // The file's next request tries again, and reports the error to its program.
