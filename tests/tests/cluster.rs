@@ -23,6 +23,7 @@ mod members;
 mod operating;
 mod placement;
 mod reads;
+mod relaying;
 mod retries;
 mod tasks;
 mod watches;

@@ -13,13 +13,16 @@ mod crossing;
 mod differential;
 mod events;
 mod forks;
+mod history;
 mod hooks_and_watches;
 mod knowledge;
 mod lifetime;
 mod limits;
 mod memories;
 mod moves;
+mod one_tree;
 mod peers;
+mod removal;
 mod roots;
 mod snapshots;
 mod split_in_use;
@@ -49,4 +52,12 @@ pub(crate) fn mount_both(node: &Node<'_>, peer: &Node<'_>) -> [&'static str; 2] 
 #[track_caller]
 fn lines(cli: &Cli, line: &str) -> Vec<String> {
     ok(cli, line).lines().map(str::to_owned).collect()
+}
+
+/// Runs commands that must succeed, and that are separated by semicolons.
+#[track_caller]
+fn all(cli: &Cli, script: &str) {
+    for line in script.split("; ") {
+        ok(cli, line);
+    }
 }

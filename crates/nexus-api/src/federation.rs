@@ -31,6 +31,9 @@ streams! { "federation":
 /// A rename across a mount has it, and corresponds to `EXDEV`.
 pub const ZONE_MOUNT: &str = "zone_mount";
 
+/// Accompanies [`ZONE_MOUNT`] if a rename was refused between two zones of one tree.
+pub const ONE_TREE: &str = "one_tree";
+
 /// The name of the error context entry that marks a mount as ended for good: it was unmounted, or
 /// its share was revoked.
 pub const MOUNT_ENDED: &str = "mount_ended";

@@ -17,7 +17,7 @@ operations! { "read":
     ListDirectory => EntryPage: "list", Get "/api/v2/list", "Files/List" [Path(path) at(at), replica; FansOut];
     MeasureUsage => Usage: "usage", Get "/api/v2/usage", "Files/Usage" [Below(path) at(at), replica; FansOut];
     FindDuplicates => Vec<Duplicates>: "duplicates", Get "/api/v2/duplicates", "Files/Duplicates"
-        [Below(path); CrossesAndNames];
+        [Below(path); FansOut];
 }
 
 /// The state of the zone that a read sees: `latest`, a revision (`42` or `r42`), a minimum revision

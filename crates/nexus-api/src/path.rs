@@ -6,6 +6,15 @@ pub fn join(parent: &str, name: &str) -> String {
     [parent.trim_end_matches('/'), "/", name].concat()
 }
 
+/// Returns the directory that contains a normalised path. The root is its own parent.
+#[must_use]
+pub fn parent(path: &str) -> &str {
+    match path.rsplit_once('/') {
+        None | Some(("", _)) => "/",
+        Some((parent, _)) => parent,
+    }
+}
+
 /// Returns `path` relative to `directory`, or `None` if it is outside. The result is empty for the
 /// directory itself.
 #[must_use]

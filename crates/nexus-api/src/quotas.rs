@@ -15,7 +15,7 @@ operations! { "quotas":
     CheckSpace => Vec<QuotaUse>:
         "check_space", Get "/api/v2/quotas/check", "Quotas/Check" [Path(path), retry_with_key; Crosses];
     MeasureStorage => StorageUsage:
-        "storage_usage", Get "/api/v2/storage", "Quotas/MeasureStorage", for_admins [Path(path); CrossesAndNames as searches];
+        "storage_usage", Get "/api/v2/storage", "Quotas/MeasureStorage", for_admins [Path(path); FansOut as searches];
 }
 
 crate::outward! {
@@ -132,7 +132,7 @@ pub struct MeasureStorage {
 pub struct StorageUsage {
     /// The sum of all parts, in bytes.
     pub bytes: u64,
-    /// The whole zone's bytes, by purpose.
+    /// The bytes of the whole zone and of the subzones below the directory, by purpose.
     pub parts: Vec<StoragePart>,
     /// The 20 entries of the directory that take the most storage, including deleted ones.
     pub largest: Vec<StorageEntry>,

@@ -9,6 +9,7 @@ use std::cell::RefCell;
 use std::error::Error as _;
 use std::sync::Arc;
 
+use nexus_api::Refusal;
 use nexus_kernel::{Error, Kind};
 use nexus_service_api::Principal;
 use nexus_services::identity::BEARER;
@@ -37,6 +38,17 @@ pub struct Reason {
 
 tokio::task_local! {
     static NOTED: RefCell<Noted>;
+    static FOR_LEADER: RefCell<Vec<Refusal>>;
+}
+
+/// Awaits the `answer` of a follower, which has no audit trail, and returns it with its refusals.
+pub async fn collecting_refusals<T>(answer: impl Future<Output = T>) -> (T, Vec<Refusal>) {
+    let collecting = async { (answer.await, FOR_LEADER.with(RefCell::take)) };
+    FOR_LEADER.scope(RefCell::default(), collecting).await
+}
+
+pub(crate) fn keep_for_leader(refusal: Refusal) {
+    _ = FOR_LEADER.try_with(|all| all.borrow_mut().push(refusal));
 }
 
 /// Awaits `answer` and returns its output with the audit data recorded in the meantime.

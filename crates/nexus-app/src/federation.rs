@@ -320,6 +320,11 @@ impl Node for Neighbours {
         crate::hooks::answer(&self.zone, from, message).await
     }
 
+    fn wake_automation(&self, changed: String) -> bool {
+        let automation = self.zone.services.automation.as_ref();
+        automation.is_some_and(|it| it.wake(changed))
+    }
+
     fn has_shared_stores(&self) -> bool {
         self.zone.services.gate.is_some()
     }

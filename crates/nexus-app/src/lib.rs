@@ -46,6 +46,8 @@ pub use backups::{Backups, ServedZones};
 pub use cluster::{ClusterAdmin, ClusterChange};
 pub use jobs::Jobs;
 pub use local::Local;
+#[doc(hidden)]
+pub use nexus_federation::Itinerary;
 pub use nexus_federation::{
     Federation, GUEST_HEADER, MEMBER_CALLER_HEADER, NewRouter, is_peer_credential,
     is_site_credential, keep_revocations, mechanisms,

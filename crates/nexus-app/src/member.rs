@@ -233,7 +233,7 @@ impl MemberZones {
         self.open.replication.lock().clone()
     }
 
-    /// Returns whether this member may have a replica of a zone that another leads.
+    /// Returns whether this member may serve requests from a replica of a zone that another leads.
     #[must_use]
     pub fn may_follow(&self, name: &str) -> bool {
         let table = self.table.borrow();
@@ -241,7 +241,14 @@ impl MemberZones {
             .find(name)
             .map(|it| &it.at)
             .filter(|at| at.is_placed());
-        at.is_none_or(|at| at.leader != self.id && at.replicas.contains(&self.id))
+        !self.is_drained.load(Ordering::Relaxed)
+            && at.is_none_or(|at| at.leader != self.id && at.replicas.contains(&self.id))
+    }
+
+    /// Returns the leader of a zone other than the root zone, according to this member's table.
+    #[must_use]
+    pub fn leader_of(&self, name: &str) -> Option<NodeId> {
+        self.table.borrow().find(name).map(|it| it.at.leader)
     }
 
     /// Returns whether this member's table says that it serves a zone.

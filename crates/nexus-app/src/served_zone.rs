@@ -243,6 +243,22 @@ impl ServedZone {
             let zone = self.downgrade();
             let tree = self.downgrade();
             automation.cross_mounts_with(Arc::new(move || Some(tree.upgrade()?.dispatcher())));
+            // A zone with replicas at other sites cannot call others, and is never closed as idle.
+            if self
+                .services
+                .federation
+                .as_ref()
+                .is_some_and(|it| !it.is_shared())
+            {
+                let zone = self.downgrade();
+                automation.wake_followers_with(Box::new(move |follower| {
+                    let site = zone
+                        .upgrade()
+                        .ok_or_else(crate::errors::stopping)
+                        .and_then(|it| it.site());
+                    Box::pin(async move { site?.wake_automation_of(&follower).await })
+                }));
+            }
             automation.start(Some(Arc::new(ForWorkflows(move || zone.upgrade()))));
         }
     }
@@ -395,6 +411,8 @@ impl ServedZone {
         );
         if let Some(audit) = &self.services.audit {
             audit.note(&refusal);
+        } else {
+            crate::audit::keep_for_leader(refusal);
         }
     }
 

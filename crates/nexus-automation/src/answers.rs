@@ -1,13 +1,17 @@
 //! Answers the questions that automation asks about a path of this zone.
 
-use nexus_fs::{At, Session};
-use nexus_kernel::{Kind, Result, Timestamp};
+use std::time::Duration;
+
+use nexus_api::path::parent;
+use nexus_api::quoting::literal_glob;
+use nexus_fs::{At, FeedQuery, Session};
+use nexus_kernel::{Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use serde_json::{Value, json};
 
 use crate::context::{ZoneContext, read_entry};
-use crate::tree::{Question, parent_of};
+use crate::tree::Question;
 use crate::{workflows, yaml};
 
 #[compile_once]
@@ -26,10 +30,7 @@ impl ZoneContext {
             Question::MayWrite => files.check_may(Action::Write, path).await.map(|()| yes)?,
             Question::MayReadPast => files.may_read_past(path, at).await?.into(),
             Question::Restricts if path == "/" => files.is_restricted(path).await?.into(),
-            Question::Restricts => files
-                .is_restricted_within(path, parent_of(path))
-                .await?
-                .into(),
+            Question::Restricts => files.is_restricted_within(path, parent(path)).await?.into(),
             Question::IsBeingWritten => files
                 .distrusting_links()
                 .is_being_written(path)
@@ -40,7 +41,34 @@ impl ZoneContext {
             Question::Revision => files.revision().await?.0.into(),
             Question::Start(time) => start(self, time).await?.into(),
             Question::Cause(author) => json!(workflows::trace(self, author).await?),
+            Question::Wake { follower, after } => {
+                let reached = self.promise_to_wake(files, path, follower, after).await?;
+                json!(reached.map(|revision| (&self.name, revision)))
+            }
         })
+    }
+
+    /// A zone with mounts declines, because the caller may come to see them without any change in it.
+    async fn promise_to_wake(
+        &self,
+        files: &Session,
+        path: &str,
+        follower: String,
+        after: u64,
+    ) -> Result<Option<u64>> {
+        let Some(waking) = self.means.waking.get().filter(|_| !self.has_mounts()) else {
+            return Ok(None);
+        };
+        let query = FeedQuery {
+            patterns: Vec::from_iter((path != "/").then(|| literal_glob(path))),
+            start: Revision(after).into(),
+            ..FeedQuery::default()
+        };
+        let mut feed = files.feed(query).await?;
+        let promised_at = waking.promise(follower).await?;
+        let is_quiet = feed.next_within(Duration::ZERO).await?.is_none();
+        let reached = feed.position().whole_until();
+        Ok((is_quiet && reached >= promised_at).then_some(reached.0))
     }
 }
 

@@ -41,7 +41,7 @@ pub(crate) async fn of_mounted(reading: &Reading, record: &Record) -> Result<Vec
     if run_of(&author).is_none() || !author.actor.contains(":@") {
         return causes_of(&journal, &author).await;
     }
-    let traced = context.ask(&reading.files, &reading.mount.path, Question::Cause(author));
+    let traced = reading.ask(Question::Cause(author));
     let (first, theirs): (Author, usize) = parsed(traced.await?)?;
     let mut causes = causes_of(&journal, &first.at_home(&context.name)).await?;
     causes.resize(causes.len() + theirs, HIDDEN.to_owned());

@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::sandbox_forks::Refusals;
+use crate::waking::Waking;
 
 /// Returns the zone's dispatcher while the zone is open. A strong reference would form a cycle.
 pub(crate) type Tree = dyn Fn() -> Option<Arc<dyn nexus_dispatch::Dispatcher>> + Send + Sync;
@@ -50,8 +51,9 @@ pub struct Dependencies {
     /// The counters behind the automation metrics.
     pub counts: Arc<Counts>,
     pub(crate) refusals: Arc<Refusals>,
-    /// Set only in each zone's own copy.
+    /// These two are set only in each zone's own copy.
     pub(crate) tree: OnceLock<Arc<Tree>>,
+    pub(crate) waking: OnceLock<Arc<Waking>>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 }
@@ -73,6 +75,7 @@ impl Dependencies {
             counts: Arc::default(),
             refusals: Arc::default(),
             tree: OnceLock::new(),
+            waking: OnceLock::new(),
             clock,
             entropy,
         }

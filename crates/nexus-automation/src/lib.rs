@@ -31,6 +31,7 @@ mod sealing;
 mod signing;
 mod subscription;
 mod tree;
+mod waking;
 mod webhooks;
 mod workflows;
 mod yaml;
@@ -84,6 +85,22 @@ impl Automation {
         self.workflows.context.means.tree.get_or_init(|| tree);
     }
 
+    /// Lets the zone close while others follow it. `wake` calls [`wake`](Self::wake) in the named zone.
+    #[doc(hidden)]
+    pub fn wake_followers_with(&self, wake: Box<waking::Wake>) {
+        let context = &self.workflows.context;
+        let start = || waking::Waking::start(context.zone.clone(), wake);
+        context.means.waking.get_or_init(start);
+    }
+
+    /// Resumes reading the feed of a mounted zone. Returns `false` if no reader of any zone is asleep.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wake(&self, zone: String) -> bool {
+        let waking = self.workflows.context.means.waking.get();
+        waking.is_some_and(|it| it.calls.send(zone).is_ok())
+    }
+
     /// Answers the automation of a zone that mounts this one.
     #[doc(hidden)]
     pub async fn inspect(&self, files: &Session, ask: Inspect) -> Result<Finding> {
@@ -110,5 +127,8 @@ impl Automation {
         self.webhooks.close().await;
         self.exporters.close().await;
         self.hooks.close().await;
+        if let Some(waking) = self.workflows.context.means.waking.get() {
+            waking.close().await;
+        }
     }
 }

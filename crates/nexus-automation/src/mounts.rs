@@ -14,7 +14,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use nexus_fs::{At, LogQuery, ProgressEdits, Record, Session};
+use nexus_api::path::is_within;
+use nexus_fs::{At, Change, LogQuery, ProgressEdits, Record, Session};
 use nexus_kernel::{Durability, Result, Revision};
 use nexus_macros::compile_once;
 use parking_lot::Mutex;
@@ -26,12 +27,13 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::context::{Owner, ZoneContext, encode, read_entry};
 use crate::tree::{Question, out_of_reach, parsed};
 
+mod arrival;
 mod reading;
 mod scope;
 
 use reading::Place;
 pub(crate) use reading::Reading;
-pub(crate) use scope::{Mount, Scope, Survey, is_closed};
+pub(crate) use scope::{Mount, Scope, Survey, mounts_in};
 
 const SURVEYED: &str = "surveyed";
 const ROUND: Duration = Duration::from_secs(1);
@@ -39,6 +41,8 @@ const ROUND: Duration = Duration::from_secs(1);
 const ROUNDS_PER_SURVEY: u32 = 10;
 /// The allowance for the clocks of other nodes, in nanoseconds.
 const CLOCK_SKEW: i64 = 2_000_000_000;
+/// How much older than its first appearance the time of a commit may be, in nanoseconds.
+const COMMIT_DELAY: i64 = 60_000_000_000;
 const QUEUED_MAX: usize = 64;
 
 fn entry_of(id: &str, name: &str) -> String {
@@ -50,6 +54,18 @@ fn entry_of(id: &str, name: &str) -> String {
 pub(crate) trait Subscriber: Send + Sync {
     /// Emits the events of a commit, which has the paths and names of the owner's zone.
     async fn read(&self, reading: &mut Reading, record: &Record) -> Result<()>;
+
+    /// Returns one page of the events for the files that a mount had when `tree` brought it to its path,
+    /// and the cursor of the next page.
+    async fn arrived(
+        &self,
+        _reading: &Reading,
+        _record: &Record,
+        _tree: &Change,
+        _cursor: Option<String>,
+    ) -> Result<(Vec<Value>, Option<String>)> {
+        Ok((Vec::new(), None))
+    }
 }
 
 /// The position after some events. It must be committed together with their consequences.
@@ -70,7 +86,7 @@ pub(crate) type Marked = (Mark, Vec<Value>);
 pub(crate) struct MountFeeds {
     pub events: mpsc::Receiver<Marked>,
     following: Arc<Following>,
-    _task: Option<AbortOnDropHandle<()>>,
+    task: Option<AbortOnDropHandle<()>>,
 }
 
 #[derive(nexus_macros::SendSync)]
@@ -82,6 +98,8 @@ struct Following {
     subscriber: Arc<dyn Subscriber>,
     events: mpsc::Sender<Marked>,
     may_have_changed: AtomicBool,
+    /// The directories that have arrived since the last round.
+    arrived: Mutex<HashSet<String>>,
     problem: Mutex<Option<String>>,
     gap: Mutex<Option<String>>,
 }
@@ -102,6 +120,7 @@ impl MountFeeds {
             subscriber,
             events: sender,
             may_have_changed: AtomicBool::new(true),
+            arrived: Mutex::default(),
             problem: Mutex::default(),
             gap: Mutex::default(),
         });
@@ -110,6 +129,7 @@ impl MountFeeds {
             readers: HashMap::new(),
             points: Vec::new(),
             surveyed: None,
+            skipped: HashMap::new(),
         };
         let task = context
             .means
@@ -119,7 +139,15 @@ impl MountFeeds {
         Self {
             events,
             following,
-            _task: task.map(AbortOnDropHandle::new),
+            task: task.map(AbortOnDropHandle::new),
+        }
+    }
+
+    /// Notes that a directory was moved or restored. The paths of its mounts do not show that if it has
+    /// come back within one round.
+    pub(crate) fn note_arrival(&self, directory: &str) {
+        if self.task.is_some() && self.following.context.has_mounts() {
+            self.following.arrived.lock().insert(directory.to_owned());
         }
     }
 
@@ -135,9 +163,17 @@ impl MountFeeds {
 }
 
 struct Reader {
-    path: String,
+    mount: Mount,
+    has_arrived: bool,
+    is_asleep: Arc<AtomicBool>,
     stop: CancellationToken,
     task: AbortOnDropHandle<(Place, Result<()>)>,
+}
+
+impl Reader {
+    fn is_outdated(&self) -> bool {
+        self.has_arrived || self.task.is_finished()
+    }
 }
 
 /// Starts a reader for each mount, and starts it again after it has failed.
@@ -147,6 +183,8 @@ struct Supervisor {
     /// The mount points of this zone that the scope reached in the last round.
     points: Vec<String>,
     surveyed: Option<i64>,
+    /// For each mount that was asleep at the last survey, the time of the last one that entered it.
+    skipped: HashMap<String, Option<i64>>,
 }
 
 #[compile_once]
@@ -154,22 +192,28 @@ impl Supervisor {
     async fn run(mut self) {
         for round in (0..ROUNDS_PER_SURVEY).cycle() {
             let problem = self.round(round == 0).await.err();
-            self.of
-                .may_have_changed
-                .fetch_or(problem.is_some(), Relaxed);
+            let has_failed = problem.is_some();
+            self.of.may_have_changed.fetch_or(has_failed, Relaxed);
             let problem =
                 problem.map(|why| format!("the events of a mounted zone are delayed: {why}"));
             let before = std::mem::replace(&mut *self.of.problem.lock(), problem.clone());
             if let (None, Some(problem)) = (before, problem) {
                 tracing::warn!(problem, "cannot read the feed of a mount; retrying");
             }
-            tokio::time::sleep(ROUND).await;
+            match self.of.context.has_mounts() || !self.readers.is_empty() || has_failed {
+                true => tokio::time::sleep(ROUND).await,
+                false => self.of.context.zone.mount_points().until_any().await,
+            }
         }
     }
 
     async fn round(&mut self, is_due: bool) -> Result<()> {
         let of = Arc::clone(&self.of);
         let (context, begun) = (&of.context, of.context.now());
+        let arrived = std::mem::take(&mut *of.arrived.lock());
+        for reader in self.readers.values_mut() {
+            reader.has_arrived |= arrived.iter().any(|it| is_within(&reader.mount.path, it));
+        }
         let mut points = Vec::new();
         if context.has_mounts() {
             let (_, all) = context.system().mounts_below("/", At::Latest).await?;
@@ -179,7 +223,7 @@ impl Supervisor {
         if !points.is_empty() || !self.readers.is_empty() {
             let has_changed = of.may_have_changed.swap(false, Relaxed)
                 || points != self.points
-                || self.readers.values().any(|it| it.task.is_finished());
+                || self.readers.values().any(Reader::is_outdated);
             if !has_changed && !is_due {
                 return Ok(());
             }
@@ -192,7 +236,15 @@ impl Supervisor {
     async fn follow_all(&mut self) -> Result<()> {
         let of = Arc::clone(&self.of);
         let files = of.context.files_of(&of.owner)?;
-        let survey = of.scope.survey(&of.context.client(&files)?).await;
+        let mut asleep = HashSet::new();
+        for (id, reader) in &self.readers {
+            if reader.is_asleep.load(Relaxed) {
+                self.skipped.entry(id.clone()).or_insert(self.surveyed);
+                asleep.insert(id.clone());
+            }
+        }
+        let tree = of.context.client(&files)?;
+        let survey = of.scope.survey_except(&tree, &asleep).await;
         let mut problem = survey.problem;
         if problem.is_none() {
             let followed: HashSet<_> = survey.followed.iter().map(Mount::id).collect();
@@ -202,11 +254,13 @@ impl Supervisor {
             }
             commit(&of.context, edits).await?;
         }
-        for mount in survey.followed {
-            let path = mount.path.clone();
-            if let Err(why) = self.follow(&files, mount).await {
-                problem = Some(why.with("mount", path));
+        for mount in &survey.followed {
+            if let Err(why) = self.follow(&files, mount.clone(), &survey.followed).await {
+                problem = Some(why.with("mount", &mount.path));
             }
+        }
+        if problem.is_none() {
+            self.skipped.retain(|id, _| asleep.contains(id));
         }
         if let Some(peer) = survey.peer {
             *of.gap.lock() = Some(out_of_reach(&peer).to_string());
@@ -220,15 +274,23 @@ impl Supervisor {
     }
 
     /// Makes sure that a mount is being read. Returns the error with which its last reader ended.
-    async fn follow(&mut self, files: &Session, mount: Mount) -> Result<()> {
-        let (id, path) = (mount.id(), mount.path.clone());
-        if self
-            .readers
-            .get(&id)
-            .is_some_and(|it| it.path == path && !it.task.is_finished())
-        {
-            return Ok(());
+    async fn follow(&mut self, files: &Session, mount: Mount, all: &[Mount]) -> Result<()> {
+        let id = mount.id();
+        let has_arrived = match self.readers.get(&id) {
+            Some(reader) if reader.mount == mount && !reader.is_outdated() => return Ok(()),
+            Some(reader) => reader.has_arrived,
+            // A place that was still queued at the mount's removal may have been stored after it.
+            None => self.surveyed.is_some(),
+        };
+        let (mut above, mut surveyed) = (vec![Mount::own_zone()], self.surveyed);
+        for other in all {
+            if *other != mount && mount.via.starts_with(&other.via) {
+                surveyed = surveyed.min(*self.skipped.get(&other.id()).unwrap_or(&surveyed));
+                above.push(other.clone());
+            }
         }
+        let journal = self.of.context.zone.journal();
+        let begun: Option<i64> = read_entry(&journal, &entry_of(&self.of.id, SURVEYED)).await?;
         let ended = match self.readers.remove(&id) {
             Some(reader) => {
                 reader.stop.cancel();
@@ -237,13 +299,24 @@ impl Supervisor {
             None => None,
         };
         // The stored place is behind the events that are still queued.
-        let (place, result) = match ended {
+        let (mut place, result) = match ended {
             Some(ended) => ended,
-            None => (self.stored_place(files, &mount).await?, Ok(())),
+            None => (
+                self.stored_place(files, &mount, begun.max(surveyed))
+                    .await?,
+                Ok(()),
+            ),
         };
+        if has_arrived || place.path.as_ref() != Some(&mount.path) {
+            let since = begun.max(surveyed.map(|time| time - COMMIT_DELAY));
+            place.arrival.look_since.get_or_insert(since.unwrap_or(0));
+        }
+        let is_asleep = Arc::<AtomicBool>::default();
         let mut reading = Reading {
             of: Arc::clone(&self.of),
-            mount,
+            above,
+            is_asleep: Arc::clone(&is_asleep),
+            mount: mount.clone(),
             files: files.clone(),
             place,
         };
@@ -253,19 +326,29 @@ impl Supervisor {
             let result = stopped.run_until_cancelled(reading.read()).await;
             (reading.place, result.unwrap_or(Ok(())))
         });
-        let task = AbortOnDropHandle::new(reader);
-        self.readers.insert(id, Reader { path, stop, task });
+        let reader = Reader {
+            mount,
+            has_arrived: false,
+            is_asleep,
+            stop,
+            task: AbortOnDropHandle::new(reader),
+        };
+        self.readers.insert(id, reader);
         result
     }
 
-    async fn stored_place(&self, files: &Session, mount: &Mount) -> Result<Place> {
+    async fn stored_place(
+        &self,
+        files: &Session,
+        mount: &Mount,
+        since: Option<i64>,
+    ) -> Result<Place> {
         let (context, id) = (&self.of.context, &self.of.id);
         let (journal, entry) = (context.zone.journal(), entry_of(id, &mount.id()));
         if let Some(place) = read_entry(&journal, &entry).await? {
             return Ok(place);
         }
-        let stored: Option<i64> = read_entry(&journal, &entry_of(id, SURVEYED)).await?;
-        let start = Question::Start(stored.max(self.surveyed));
+        let start = Question::Start(since);
         let place = Place::after(parsed(context.ask(files, &mount.path, start).await?)?);
         let mut edits = ProgressEdits::default();
         edits.put(&entry, encode(&place));
@@ -314,7 +397,9 @@ pub(crate) async fn begin(
     for (mount, revision) in survey.followed.iter().zip(revisions) {
         // A zone that is down is later asked for its revision at this time.
         if let Ok(revision) = revision.and_then(parsed) {
-            edits.put(&entry_of(id, &mount.id()), encode(&Place::after(revision)));
+            let mut place = Place::after(revision);
+            place.path = Some(mount.path.clone());
+            edits.put(&entry_of(id, &mount.id()), encode(&place));
         }
     }
     commit(context, edits).await?;

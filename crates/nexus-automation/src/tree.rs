@@ -1,11 +1,9 @@
 //! Reaches the paths that lead through zone mounts. Automation stays in the zone that has its owner's
 //! key, and crosses a mount as any other request of that owner does.
 
-use std::time::Duration;
-
-use futures::future::BoxFuture;
-use nexus_api::path::is_within;
+use nexus_api::path::{is_within, parent};
 use nexus_dispatch::ZoneClient;
+use nexus_dispatch::crossing::{is_inaccessible, promptly};
 use nexus_dispatch::requests::Inspect;
 use nexus_fs::{At, Record, Session};
 use nexus_kernel::{Error, Kind, Result};
@@ -15,8 +13,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::context::{ZoneContext, administers};
-
-const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 
 /// What automation needs to know about a path, and no public operation reports.
 #[derive(Serialize, Deserialize)]
@@ -40,6 +36,12 @@ pub(crate) enum Question {
     Start(Option<i64>),
     /// What led to the changes of an author, if it is a workflow of the zone.
     Cause(Author),
+    /// Asks to wake the zone `follower` at the next change. If there was none after the revision, the
+    /// answer is this zone's name and its newest revision.
+    Wake {
+        follower: String,
+        after: u64,
+    },
 }
 
 /// Who made a change.
@@ -62,12 +64,6 @@ impl Author {
         self.actor = self.actor.replacen(&format!(":@{zone}/"), ":", 1);
         self
     }
-}
-
-/// Limits the wait for a mounted zone.
-pub(crate) async fn promptly<T>(request: BoxFuture<'_, Result<T>>) -> Result<T> {
-    let answer = tokio::time::timeout(ANSWERS_WITHIN, request).await;
-    answer.map_err(|_| Error::unavailable("the mounted zone does not answer; try again later"))?
 }
 
 pub(crate) fn parsed<T: DeserializeOwned>(value: Value) -> Result<T> {
@@ -122,7 +118,7 @@ impl ZoneContext {
             question: json!(question),
         };
         let client = self.client(files)?;
-        match promptly(Box::pin(client.call(request))).await {
+        match promptly(client.call(request)).await {
             Err(why) if why.kind() == Kind::Unsupported => Err(out_of_reach(path).because(why)),
             found => Ok(found?.0),
         }
@@ -134,7 +130,7 @@ impl ZoneContext {
 
     pub(crate) async fn may_read_past(&self, files: &Session, path: &str, at: At) -> Result<bool> {
         match self.ask_at(files, path, at, Question::MayReadPast).await {
-            Err(why) if matches!(why.kind(), Kind::PermissionDenied | Kind::NotFound) => Ok(false),
+            Err(why) if is_inaccessible(&why) => Ok(false),
             // An administrator can examine the records while the zone is down.
             Err(why) => administers(files).await.then_some(true).ok_or(why),
             Ok(may) => parsed(may),
@@ -157,16 +153,9 @@ impl ZoneContext {
             if !matches!(restricts, Ok(Value::Bool(false))) {
                 return Ok(true);
             }
-            path = parent_of(path);
+            path = parent(path);
         }
         Ok(false)
-    }
-}
-
-pub(crate) fn parent_of(path: &str) -> &str {
-    match path.rsplit_once('/') {
-        None | Some(("", _)) => "/",
-        Some((parent, _)) => parent,
     }
 }
 

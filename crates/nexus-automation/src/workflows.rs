@@ -9,13 +9,14 @@ use nexus_api::path::{below, join};
 use nexus_api::{
     AllowCommands, CommandDirectories, EnableWorkflow, ListWorkflows, Workflow, WorkflowState,
 };
+use nexus_dispatch::crossing::is_inaccessible;
 use nexus_fs::{GlobQuery, Session, is_within, normalize};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{ZoneContext, administers};
-use crate::mounts::{self, Scope, is_closed};
+use crate::mounts::{self, Scope};
 use crate::tree::{Question, parsed};
 
 mod actions;
@@ -295,7 +296,8 @@ impl Workflows {
             {
                 // The router names a subzone that is down.
                 Err(why)
-                    if top != directory && (is_closed(&why) || why.kind() == Kind::Unavailable) =>
+                    if top != directory
+                        && (is_inaccessible(&why) || why.kind() == Kind::Unavailable) =>
                 {
                     continue;
                 }

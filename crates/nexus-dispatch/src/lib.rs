@@ -12,6 +12,7 @@
 //! | [`Namespace`] | picks one of the others, by the paths that the request's declaration names |
 #![deny(missing_docs)]
 
+pub mod crossing;
 mod etags;
 mod mounts;
 mod namespace;

@@ -8,6 +8,7 @@
 //! | `entrance` | What a guest may ask |
 //! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
 //! | `rules`, `inheritance`, `adopting` | Subzones, which follow the rules above them |
+//! | `removal`, `grants` | How the mount point of a subzone is removed, and who sees it |
 //! | `forking` | Forks and merges that include subzones |
 //! | `quotas`, `accounts`, `retention` | The limits that subzones share with the zones above them |
 //! | `managing`, `topology`, `lease` | How zones agree on a change of mounts |
@@ -16,6 +17,7 @@
 //! | `links`, `placement` | Public links, and home directories, in a tree of zones |
 //! | `sub_agents` | The agents whose work an undo of their delegator includes, in every zone |
 //! | `erasure` | Each zone's share of an erasure |
+//! | `itinerary` | Where a request went, so that followers can relay the next |
 //! | `tree_watch` | The change feeds of several zones as one stream |
 
 pub(crate) mod accounts;
@@ -25,6 +27,7 @@ pub(crate) mod erasure;
 pub(crate) mod feeds;
 pub(crate) mod forking;
 pub(crate) mod globs;
+pub(crate) mod grants;
 pub(crate) mod hooks;
 pub(crate) mod idempotency;
 pub(crate) mod inheritance;
@@ -34,10 +37,13 @@ pub(crate) mod links;
 pub(crate) mod managing;
 pub(crate) mod mapping;
 pub(crate) mod mounting;
+pub(crate) mod moves;
 pub(crate) mod names;
+pub(crate) mod itinerary;
 pub(crate) mod placement;
 pub(crate) mod quotas;
 pub(crate) mod reconciling;
+pub(crate) mod removal;
 pub(crate) mod retention;
 pub(crate) mod root_space;
 pub(crate) mod router;

@@ -2,21 +2,37 @@
 
 use std::sync::Arc;
 
-use nexus_api::{ErasePath, EraseReport, Restrict, Right, Share, TRASH_DIRECTORY, Undo, Unshare};
+use futures::future::OptionFuture;
+use nexus_api::{
+    CreateSnapshot, DeleteSnapshot, ErasePath, EraseReport, Forget, Restrict, Right, Share,
+    TRASH_DIRECTORY, Undo, Unshare, UpdateSnapshot,
+};
 use nexus_dispatch::requests::Watch;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_kernel::Error;
 
+use crate::mounts::itinerary::Itinerary;
 use crate::mounts::root_space::RootSpace;
 use crate::mounts::router::Router;
 use crate::mounts::splitting::Narrowing;
 use crate::site::Site;
 use crate::transactions;
 
+fn changes_snapshot(request: &AnyRequest) -> bool {
+    request.get::<CreateSnapshot>().is_some()
+        || request.get::<UpdateSnapshot>().is_some()
+        || request.get::<DeleteSnapshot>().is_some()
+}
+
 impl Dispatcher for Site {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
         if self.state.is_for_leader(&request) {
             return Box::pin(self.forward_to_leader(caller, request));
+        }
+        if self.state.is_relaying()
+            && (!self.state.has_mounts() || request.path_within(TRASH_DIRECTORY).is_some())
+        {
+            return Box::pin(async { Err(Itinerary::decline()) });
         }
         if let Some(guest) = caller.context.principal.guest() {
             return Box::pin(self.serve_guest(caller, guest, request));
@@ -39,21 +55,21 @@ impl Site {
         caller: &'a Caller,
         mut request: AnyRequest,
     ) -> Answering<'a> {
-        let (narrowing, erases) = (
-            Narrowing::of(&request),
-            request.get::<ErasePath>().is_some(),
-        );
-        let changes_top_roles = (request.get::<Restrict>().is_some()
+        let narrowing = Narrowing::of(&request);
+        let erases = request.get::<ErasePath>().is_some();
+        let forgets = request.get::<Forget>().is_some();
+        let changes_roles = request.get::<Restrict>().is_some()
             || request.get::<Share>().is_some()
-            || request.get::<Unshare>().is_some())
-            && caller.via.is_empty()
-            && request.path_within("/") == Some("/");
+            || request.get::<Unshare>().is_some();
+        let changes_top_roles =
+            changes_roles && caller.via.is_empty() && request.path_within("/") == Some("/");
         if !self.state.has_mounts()
-            && !changes_top_roles
+            && !changes_roles
             && caller.via.is_empty()
             && narrowing.is_none()
             && request.get::<Watch>().is_none()
             && !erases
+            && !forgets
             && (request.get::<Undo>().is_none() || self.state.roots.all().is_empty())
             && !transactions::is_from_coordinator(&request)
         {
@@ -73,6 +89,8 @@ impl Site {
             }
             let router = Router::new(Arc::new(self.clone()));
             let (right, stamp) = (request.row.right, self.state.stamp().ok());
+            let no_split = changes_snapshot(&request).then(|| self.state.snapshot_changes.read());
+            let _no_split = OptionFuture::from(no_split).await;
             let answer = router.route(caller, request).await;
             if right == Right::Admin {
                 self.state.inheritance.note_change();
@@ -87,6 +105,11 @@ impl Site {
                         "The history from before this zone was split off is in the zone {parent}; erase the path that the files had there."
                     ));
                 }
+            }
+            if forgets {
+                self.send_erase_notices()
+                    .await
+                    .map_err(Error::outcome_unknown)?;
             }
             if let Some(narrowing) = narrowing {
                 self.narrow_history(&caller.context, narrowing).await?;

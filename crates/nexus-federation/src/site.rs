@@ -164,6 +164,11 @@ pub trait Node: Send + Sync + 'static {
         ))
     }
 
+    /// Tells the automation of that zone that a mounted zone has changed. Returns whether any was asleep.
+    fn wake_automation(&self, _changed: String) -> bool {
+        false
+    }
+
     /// Returns whether that zone is stored in a Raft group or a database.
     fn has_shared_stores(&self) -> bool {
         false
@@ -234,6 +239,7 @@ impl Site {
     pub fn new(state: Arc<Federation>, own: Arc<dyn Dispatcher>, node: Arc<dyn Node>) -> Self {
         let site = Self { state, own, node };
         site.connect_allowances();
+        site.connect_mounted_files();
         site
     }
 

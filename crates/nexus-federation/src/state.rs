@@ -63,7 +63,12 @@ pub struct Federation {
     /// The mounts that are being made, which the reconciler leaves alone.
     in_progress: Mutex<HashSet<u64>>,
     pub(crate) splits: AtomicUsize,
+    /// Write-locked for the pause of a split. A change of a snapshot chooses its zones before it commits,
+    /// so it would otherwise miss the new one.
+    pub(crate) snapshot_changes: tokio::sync::RwLock<()>,
     pub(crate) cut: CurrentCut,
+    /// Held by the one SQL query that has the rows of mounted zones in memory.
+    pub(crate) sql_turn: tokio::sync::Mutex<()>,
     /// The number of operations that a move of the zone would interrupt.
     busy: AtomicUsize,
     /// Whether the references have been checked since the zone was opened.
@@ -134,7 +139,9 @@ impl Federation {
             routers: RwLock::default(),
             in_progress: Mutex::default(),
             splits: AtomicUsize::new(0),
+            snapshot_changes: tokio::sync::RwLock::default(),
             cut: CurrentCut::default(),
+            sql_turn: tokio::sync::Mutex::default(),
             busy: AtomicUsize::new(0),
             has_reconciled: AtomicBool::new(false),
             topology: Topology::default(),
@@ -320,6 +327,7 @@ impl Federation {
     fn protect(&self, mount: &MountRecord) {
         match mount.is_ended || mount.root.is_some() {
             true => self.zone.mount_points().remove(mount.ino),
+            false if mount.is_subzone() => self.zone.mount_points().insert_subzone(mount.ino),
             false => self.zone.mount_points().insert(mount.ino),
         }
     }

@@ -10,7 +10,7 @@
 use nexus_api::crossing::Parts;
 use nexus_api::{Batch, BatchChanged, Operation, Right, Row, Verb};
 use nexus_dispatch::{AnyRequest, Request};
-use nexus_fs::across_zones::{Phase, Transfer};
+use nexus_fs::across_zones::{Move, Phase, Transfer};
 use serde::{Deserialize, Serialize};
 
 use crate::transport::sent::Proto;
@@ -30,10 +30,23 @@ pub(crate) struct LocateZones(pub Vec<(String, bool)>);
 /// The zone that a path leads to.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Destination {
-    zone: String,
+    pub zone: String,
     /// The inodes of the mount points on the way, outermost first.
     route: Vec<u64>,
     epoch: u64,
+    /// How many mount points at the end of the route are those of subzones.
+    #[serde(default)]
+    subzones: usize,
+    /// The path in the zone.
+    #[serde(default)]
+    pub path: String,
+}
+
+impl Destination {
+    /// Returns the route up to the last border, which is the same for all zones of one tree.
+    pub(crate) fn tree(&self) -> &[u64] {
+        &self.route[..self.route.len() - self.subzones]
+    }
 }
 
 /// The steps of a transaction that are in one zone.
@@ -43,6 +56,9 @@ pub struct BatchPart {
     pub(crate) batch: Proto<Batch>,
     /// For each step, the half of a move between zones that it is.
     pub transfers: Vec<Option<Transfer>>,
+    /// For each such half, what it records and carries.
+    #[serde(default)]
+    pub moves: Vec<Option<Move>>,
     /// What the zone does with the steps.
     pub phase: Phase,
 }
@@ -118,10 +134,12 @@ pub(crate) fn is_preparation(request: &AnyRequest) -> bool {
         .is_some_and(|it| matches!(it.phase, Phase::Prepare { .. }))
 }
 
-#[derive(Serialize, Deserialize)]
+/// Each step returns whether it has paused the zone.
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum CutStep {
     HoldBack,
-    /// Returns the zone's revision.
+    /// Pauses a zone that has had no commit since `HoldBack`.
+    PauseIfIdle,
     Pause,
     Resume,
 }

@@ -5,6 +5,7 @@ pub(crate) mod authorship;
 pub(crate) mod diff_tree;
 pub(crate) mod feed;
 pub(crate) mod fork;
+pub(crate) mod handover;
 pub(crate) mod hidden_versions;
 pub(crate) mod identity;
 pub(crate) mod lineage;

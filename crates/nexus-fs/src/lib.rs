@@ -89,7 +89,9 @@ pub use archive::is_well_formed_row;
 pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
 pub use checkpoint::Checkpoint;
 #[doc(hidden)]
-pub use cleanup::erase::{ErasePlan, EraseScope, Origins, Trace, Traces, never_existed};
+pub use cleanup::erase::{
+    EraseNotice, ErasePlan, EraseScope, Origins, Trace, Traces, never_existed,
+};
 pub use cleanup::erase::{Erased, TreeErasure};
 pub use cleanup::housekeeping::{Housekeeper, Housekeeping, HousekeepingConfig};
 pub use cleanup::maintenance::{Duplicates, GcProgress, GcReport, VerifyProgress};
@@ -101,7 +103,7 @@ pub use cleanup::retention::{
     RetentionLimits, RetentionPolicy, Thinning,
 };
 pub use config::ZoneConfig;
-pub use content::{CONTENT_BYTES_MAX, ChunkSizes, WHOLE_BYTES_MAX, is_intact_blob};
+pub use content::{CONTENT_BYTES_MAX, ChunkSizes, WHOLE_BYTES_MAX, is_content_tag, is_intact_blob};
 pub use coordination::file_locks::{FILE_LOCKS_MAX, FileLock, FileLockKind, Locker};
 pub use coordination::locks::{
     AcquireOptions, Forced, LEASES_MAX, LOCK_NAME_BYTES_MAX, LOCK_TTL_MAX, LOCK_TTL_MIN,
@@ -163,6 +165,8 @@ pub use mounts::split::{PausedSplit, Split};
 pub use nexus_api::{QuotaKind, QuotaUse};
 pub use nexus_tree::intercept::{Intent, Interceptor};
 pub use nexus_tree::mounts::MountPoints;
+#[doc(hidden)]
+pub use nexus_tree::mounts::{Authors, MountedFiles};
 pub use nexus_tree::quota::{DerivedData, Measure, Meter};
 #[doc(hidden)]
 pub use nexus_tree::quota::{Load, allowances};
@@ -192,3 +196,8 @@ pub use types::{
     WriteOptions,
 };
 pub use zone::{Zone, ZoneStats};
+#[doc(hidden)]
+pub use {
+    caller::LEADS_TO, cleanup::maintenance::SeenFiles, path::follow as follow_link,
+    path::leaves_root, resolve::LINKS_MAX, resolve::circle as link_loop,
+};

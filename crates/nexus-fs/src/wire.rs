@@ -11,10 +11,22 @@ use crate::history::lineage::{
 use crate::history::log::LogPage;
 use crate::history::snapshots::{Snapshot, SnapshotPage};
 use crate::history::undo::{UndoEffect, UndoKind, UndoReport};
+use crate::history::versions::VersionAt;
 use crate::history::workspaces::{Fork, Workspace};
 use crate::text::edit::EditMatch;
 use crate::text::edit_file::Edited;
 use crate::text::file_diff::FileDiff;
+
+impl TryFrom<&api::VersionAt> for VersionAt {
+    type Error = nexus_kernel::Error;
+
+    fn try_from(side: &api::VersionAt) -> Result<Self, Self::Error> {
+        Ok(match side {
+            api::VersionAt::Version(version) => Self::Version(*version),
+            api::VersionAt::At(at) => Self::At(at.try_into()?),
+        })
+    }
+}
 
 /// Converts every element of a list.
 fn each<T, U: From<T>>(list: Vec<T>) -> Vec<U> {

@@ -387,6 +387,10 @@ impl CommitCallbacks for ZoneCallbacks {
         self.0.get(ino).map(|file| file.place())
     }
 
+    fn left_zone(&self, ino: u64) {
+        self.0.mark_moved(ino);
+    }
+
     fn lost_its_names(&self, tree: &Arc<Tree>, ino: u64) {
         handles::remove_if_closed(&self.0, tree, ino);
     }

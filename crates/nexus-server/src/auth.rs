@@ -12,7 +12,7 @@ use http::request::Parts;
 use http_body_util::Limited;
 use nexus_api::{AgentState, CALL_HEADER, MOUNT_DEPTH_MAX, ROOT_ZONE, VIA_HEADER};
 use nexus_app::{
-    GUEST_HEADER, MEMBER_CALLER_HEADER, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential,
+    GUEST_HEADER, MEMBER_CALLER_HEADER, Itinerary, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential,
     is_root_administrator, zone_of_key,
 };
 use nexus_dispatch::Idempotency;
@@ -74,8 +74,11 @@ pub(crate) async fn require_key<F: Future<Output = Response>>(
         let refusal = Protocol::of(parts.uri.path()).refuse(error);
         return with_challenge(shared, &parts, refusal);
     }
-    let request = Request::from_parts(parts, body);
-    let recheck = Recheck::of(shared, &request);
+    let mut request = Request::from_parts(parts, body);
+    let mut recheck = Recheck::of(shared, &request);
+    if let Some(recheck) = recheck.take_if(|_| Itinerary::is_relaying()) {
+        request = request.map(|body| recheck.guard(body));
+    }
     let answer = tenant
         .scope(crate::request_headers::check(request, next))
         .await;

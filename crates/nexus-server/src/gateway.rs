@@ -1,5 +1,6 @@
 //! The server of a cluster member. It accepts every request, and serves it if this member leads the
-//! request's zone. Otherwise it serves a read from its replica, or forwards the request.
+//! request's zone. Otherwise it serves a read from its replica, relays the request through a mount,
+//! or forwards it.
 //!
 //! A connection is therefore tied to no zone and to no leader, and survives their changes.
 
@@ -26,7 +27,9 @@ use crate::shared::{Common, Shared};
 use crate::tls::Stream;
 
 mod connections;
+mod lent_body;
 mod peers;
+mod relaying;
 mod requests;
 mod watches;
 
@@ -71,6 +74,7 @@ pub struct Gateway {
     /// The root zone, while this member leads it.
     root: RwLock<Option<Shared>>,
     peers: peers::Peers,
+    relays: relaying::Relays,
     announcer: Option<Arc<Announcer>>,
     /// Ends all connections.
     cut_off: CancellationToken,
@@ -103,6 +107,7 @@ impl Gateway {
             common: Common::new(Arc::new(AllGauges(this.clone())), limits),
             root: RwLock::default(),
             peers: peers::Peers::default(),
+            relays: relaying::Relays::default(),
             cut_off: CancellationToken::new(),
         })
     }

@@ -12,6 +12,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::BodyExt;
 use nexus_api::{Changed, Right};
+use nexus_app::Itinerary;
 use nexus_dispatch::s3_gateway::S3Call;
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, ZoneClient};
 use nexus_kernel::{Error, Kind, Result, Timestamp};
@@ -66,11 +67,15 @@ async fn serve(shared: &Shared, request: Request) -> Response {
     let tenant = named
         .as_ref()
         .map(|it| shared.app.zone.tenant(&it.principal));
-    let recheck = named
+    let is_relayed_upload = request.method() == Method::PUT && Itinerary::is_relaying();
+    let mut recheck = named
         .as_ref()
-        .filter(|_| request.method() == Method::GET)
+        .filter(|_| request.method() == Method::GET || is_relayed_upload)
         .and_then(|it| Recheck::of_s3(shared, &it.access_key, &it.principal));
-    let (head, body) = request.into_parts();
+    let (head, mut body) = request.into_parts();
+    if let Some(recheck) = recheck.take_if(|_| is_relayed_upload) {
+        body = recheck.guard(body);
+    }
     let reporting = Arc::new(Reporting {
         shared: shared.clone(),
         commit: Mutex::default(),

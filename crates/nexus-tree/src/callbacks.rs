@@ -40,4 +40,7 @@ pub trait CommitCallbacks: Send + Sync {
 
     /// Reports that an open inode has lost its last name. Closing its last handle then removes it.
     fn lost_its_names(&self, tree: &Arc<Tree>, ino: u64);
+
+    /// Reports that the file of an open inode has moved to another zone.
+    fn left_zone(&self, _ino: u64) {}
 }

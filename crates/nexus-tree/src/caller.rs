@@ -10,7 +10,7 @@ use nexus_service_api::{Action, Context, HIDDEN, Target};
 use crate::errors::{gone, not_found};
 use crate::path;
 pub use crate::resolve::TORN_MAX;
-use crate::resolve::{InodeTarget, ResolvedPath, resolve};
+use crate::resolve::{InodeTarget, Link, ResolvedPath, resolve};
 use crate::tree::Tree;
 use crate::types::{At, Ino};
 use crate::view::View;
@@ -21,6 +21,9 @@ mod resolving;
 
 /// The start of the key id under which the changes of other sites are logged. No API key has it.
 pub const SITE_KEY: &str = "site:";
+
+/// The error fact that has the target of a link out of a subzone, followed by the rest of the path.
+pub const LEADS_TO: &str = "leads_to";
 
 /// A tree and the context of the caller that accesses it.
 #[derive(Clone, nexus_macros::SendSync)]
@@ -110,6 +113,7 @@ impl Caller {
         for link in &place.links {
             let seen = self.permit(Action::Stat, &link.path, &link.chain).await;
             let Err(refused) = seen else {
+                self.check_stays_in_zone(link)?;
                 continue;
             };
             if refused.kind() == Kind::PermissionDenied {
@@ -117,14 +121,6 @@ impl Caller {
                 permitted.map_err(|refusal| hide_denial(refusal, &link.on))?;
             }
             return Err(hide_denial(refused, &link.on));
-        }
-        if let Some(link) = place.links.iter().find(|link| link.leaves_root)
-            && self.context.principal.guest().is_some()
-        {
-            return Err(Error::not_found(
-                "the symbolic link leads out of the mounted zone; use the path of its target",
-            )
-            .with("path", &link.path));
         }
         if self.distrusts_links && !place.links.is_empty() {
             Box::pin(self.check_links(place)).await?;
@@ -139,6 +135,31 @@ impl Caller {
                 permitted.map_err(|refusal| hide_denial(refusal, &place.path))
             }
         }
+    }
+
+    /// Refuses a link that leads a guest out of the zone. In a subzone every absolute link does, and the
+    /// error tells the zones above where to continue.
+    fn check_stays_in_zone(&self, link: &Link) -> Result<()> {
+        let who = &self.context.principal;
+        let is_subzone = who.placement().is_subzone();
+        let directory = path::split(&link.path).map_or("/", |it| it.0);
+        if who.guest().is_none()
+            || !(is_subzone && link.target.starts_with('/')
+                || path::leaves_root(directory, &link.target))
+        {
+            return Ok(());
+        }
+        let error = Error::not_found(
+            "the symbolic link leads out of the mounted zone; use the path of its target",
+        )
+        .with("path", &link.path);
+        Err(match is_subzone && !self.distrusts_links {
+            true => error.with(
+                LEADS_TO,
+                [link.target.as_str(), &link.on[link.path.len()..]].concat(),
+            ),
+            false => error,
+        })
     }
 
     /// Checks stat access and returns whether the path is hidden. It is for operations that do not

@@ -253,7 +253,8 @@ impl ContentStore {
         self.cache.remove(etag);
     }
 
-    async fn put_blob(&self, etag: &Etag, bytes: Bytes, durability: Durability) -> Result<()> {
+    /// Stores a blob, which the caller has pinned.
+    pub async fn put_blob(&self, etag: &Etag, bytes: Bytes, durability: Durability) -> Result<()> {
         let stored = self.form_to_store(bytes).await?;
         let body = Box::pin(futures::stream::once(async move { Ok(stored) }));
         let repairs = self.damaged.lock().contains(etag);
@@ -292,6 +293,14 @@ pub fn is_intact_blob(key: &ObjectKey, bytes: &[u8]) -> bool {
         nexus_compression::decompress(bytes).is_some_and(|content| has_etag(&content, &etag))
             || has_etag(bytes, &etag)
     })
+}
+
+/// Returns whether the rows whose keys begin with `tag` are manifests or deltas. They are found by a
+/// hash, so it does not matter at which revision they are read.
+#[doc(hidden)]
+#[must_use]
+pub const fn is_content_tag(tag: u8) -> bool {
+    matches!(tag, b'n' | b'D')
 }
 
 fn has_etag(bytes: &[u8], etag: &Etag) -> bool {

@@ -48,6 +48,23 @@ impl View<'_> {
         records::decode(ended.into_known()).map(Some)
     }
 
+    /// Returns the path and the chain that a directory has, or would have if its removal were undone.
+    pub async fn last_path_of(&self, ino: u64) -> Result<Option<(String, Vec<u64>)>> {
+        let (mut here, mut rest, mut below) = (ino, String::new(), Vec::new());
+        for _ in 0..=DEPTH_MAX {
+            below.insert(0, here);
+            if here == Ino::ROOT.0 {
+                return Ok(Some((rest, below)));
+            }
+            let Some(record) = self.last_state(here).await? else {
+                break;
+            };
+            rest = format!("/{}{rest}", record.name);
+            here = record.parent;
+        }
+        Ok(None)
+    }
+
     /// Returns the version of an inode's newest superseded state, or 0 if none is known.
     pub async fn last_version(&self, ino: u64) -> Result<u64> {
         let last = self.last_ended(keys::inode_history(ino), 1).await?;

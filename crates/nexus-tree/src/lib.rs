@@ -13,6 +13,7 @@
 //!
 //! Programs should use `nexus-fs` instead of this crate.
 
+pub mod backdated;
 pub mod cache;
 pub mod callbacks;
 pub mod caller;

@@ -6,20 +6,50 @@
 //! only an empty directory that accepts no entries.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use nexus_kernel::Result;
+use async_trait::async_trait;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Context;
 use parking_lot::RwLock;
-use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
+use tokio::sync::{Notify, OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 
+use crate::forks::is_forked;
 use crate::view::View;
+
+/// Whose work an undo reverts in every zone. If both fields are empty, that is nobody's.
+#[derive(Clone, Default)]
+pub struct Authors {
+    /// The session, if the undo is limited to one.
+    pub session: Option<String>,
+    /// The actors, if the undo is limited to some.
+    pub actors: Vec<String>,
+}
+
+/// Answers for the files behind a mount point that is about to be removed like a directory.
+#[async_trait]
+pub trait MountedFiles: Send + Sync {
+    /// Returns whether a subzone has no files.
+    async fn is_empty(&self, point: u64) -> Result<bool>;
+
+    /// Checks that the roles and hooks in a subzone let the caller remove all of it.
+    async fn permit_removal(&self, who: &Context, point: u64) -> Result<()>;
+
+    /// Returns whether a fork has unmerged changes behind a mount point, apart from those of `except`.
+    async fn has_work(&self, point: u64, except: &Authors) -> Result<bool>;
+}
 
 /// The inodes of the mount points that are in use.
 #[derive(Default)]
 pub struct MountPoints {
     inodes: RwLock<BTreeSet<u64>>,
+    subzones: RwLock<BTreeSet<u64>>,
+    files: OnceLock<Box<dyn MountedFiles>>,
+    inserted: Notify,
     was_removed: AtomicBool,
+    /// Read-locked by a commit that removes a mount point, from before its last look into the subzone.
+    pub(crate) removals: tokio::sync::RwLock<()>,
     /// Read-locked by every commit that changes files.
     commits: Arc<tokio::sync::RwLock<()>>,
 }
@@ -28,11 +58,43 @@ impl MountPoints {
     /// Registers a mount point. Call this before the commit that creates it.
     pub fn insert(&self, ino: u64) {
         self.inodes.write().insert(ino);
+        self.inserted.notify_waiters();
+    }
+
+    /// Waits until a mount point is in use.
+    pub async fn until_any(&self) {
+        let inserted = self.inserted.notified();
+        if self.is_empty() {
+            inserted.await;
+        }
     }
 
     /// Ends the protection of a mount point.
     pub fn remove(&self, ino: u64) {
         self.inodes.write().remove(&ino);
+        self.subzones.write().remove(&ino);
+    }
+
+    /// Registers the mount point of a subzone, which is removed like a directory.
+    pub fn insert_subzone(&self, ino: u64) {
+        self.subzones.write().insert(ino);
+        self.insert(ino);
+    }
+
+    /// Returns whether an inode is the mount point of a subzone.
+    pub fn is_subzone(&self, ino: u64) -> bool {
+        self.subzones.read().contains(&ino)
+    }
+
+    /// Sets the way to the mounted files, unless there is one.
+    pub fn connect(&self, files: impl FnOnce() -> Box<dyn MountedFiles>) {
+        self.files.get_or_init(files);
+    }
+
+    pub(crate) fn files(&self) -> Result<&dyn MountedFiles> {
+        self.files.get().map(|files| &**files).ok_or_else(|| {
+            Error::unavailable("the subzones cannot be reached; use a node that serves them")
+        })
     }
 
     /// Returns whether an inode is a mount point that is in use.
@@ -48,6 +110,11 @@ impl MountPoints {
     /// Returns whether a commit may have removed a mount point since the last call.
     pub fn take_removal(&self) -> bool {
         self.was_removed.load(Ordering::Relaxed) && self.was_removed.swap(false, Ordering::AcqRel)
+    }
+
+    /// Waits for the commits that are removing a mount point.
+    pub async fn await_removals(&self) {
+        drop(self.removals.write().await);
     }
 
     pub(crate) fn note_removal(&self) {
@@ -77,5 +144,20 @@ impl View<'_> {
             found.extend(place.filter(|(_, chain)| directories.iter().any(|d| chain.contains(d))));
         }
         Ok(found)
+    }
+
+    /// Returns whether a fork at or below a directory [has work](MountedFiles::has_work) in another zone.
+    pub async fn has_mounted_work(&self, directory: u64, except: &Authors) -> Result<bool> {
+        let mounts = &self.tree.mounts;
+        let mut points: Vec<u64> = mounts.inodes.read().iter().copied().collect();
+        points.retain(|ino| is_forked(*ino));
+        for point in points {
+            if self.path_within(point, directory).await?.is_some()
+                && mounts.files()?.has_work(point, except).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }

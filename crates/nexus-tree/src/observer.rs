@@ -4,12 +4,15 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use nexus_kernel::{AfterCommit, CommitObserver, KeyRange, Op, Result, Revision};
+use nexus_kernel::{
+    AfterCommit, CommitObserver, Durability, Freshness, KeyRange, Op, Result, Revision,
+};
 use nexus_service_api::{ApplyRows, Expect, RowChange, RowFollower, Service};
 use parking_lot::Mutex;
 
 use crate::cache::Changing;
 use crate::floor::Floor;
+use crate::quota::Load;
 use crate::tree::{FormatRecord, Tree};
 use crate::{keys, records};
 
@@ -33,6 +36,48 @@ impl Tree {
             .await?;
         self.floor.raise(Floor::load(&*self.metastore).await?.get());
         self.follow_prepared().await
+    }
+
+    /// Commits rows that a split has read in another zone. Nobody else may change them meanwhile.
+    pub async fn commit_moved_rows(&self, ops: Vec<Op>) -> Result<()> {
+        if ops.is_empty() {
+            return Ok(());
+        }
+        let (mut changing, mut inodes) = (Changing::default(), Vec::new());
+        for op in &ops {
+            if let Op::Put(key, _) | Op::Delete(key) = op {
+                drop_from_cache(self, &mut changing, key);
+                inodes.extend(key.starts_with(b"i").then(|| key.clone()));
+            }
+        }
+        inodes.dedup();
+        let before = self.load_of_rows(&inodes).await?;
+        if let Some(revision) = self
+            .commit_rows(Vec::new(), ops, Durability::Relaxed)
+            .await?
+        {
+            self.cache.changed_elsewhere(revision, changing);
+        }
+        self.counters.moves.fetch_add(1, Ordering::AcqRel);
+        if let Some(meter) = &self.meter {
+            let growth = self.load_of_rows(&inodes).await? - before;
+            meter.add((growth.files, growth.bytes));
+        }
+        Ok(())
+    }
+
+    async fn load_of_rows(&self, inodes: &[Bytes]) -> Result<Load> {
+        let mut load = Load::default();
+        if !inodes.is_empty() {
+            let rows = self
+                .metastore
+                .get_many(inodes, Freshness::Linearizable)
+                .await?;
+            for row in rows.into_iter().flatten() {
+                load += Load::of(Some(&records::decode(row.bytes)?));
+            }
+        }
+        Ok(load)
     }
 
     /// Lets a service follow its rows, so that their changes do not end [`follow`](Self::follow).

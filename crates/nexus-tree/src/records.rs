@@ -5,6 +5,7 @@ use bytes::Bytes;
 use nexus_api::convert;
 use nexus_kernel::{Result, Revision, Timestamp};
 use prost::Message;
+use serde::{Deserialize, Serialize};
 
 use crate::errors::collected;
 pub use crate::errors::unreadable;
@@ -70,6 +71,47 @@ pub struct InodeRecord {
     /// The corresponding object or folder, if the inode is in an attached store.
     #[prost(message, optional, tag = "21")]
     pub external: Option<ExternalRecord>,
+    /// The move that brought the file from another zone.
+    #[prost(message, optional, boxed, tag = "22")]
+    pub moved_from: Option<Box<MoveRecord>>,
+    /// In an inode's last state, the move that took the file to another zone of the tree.
+    #[prost(message, optional, boxed, tag = "23")]
+    pub moved_to: Option<Box<MoveRecord>>,
+}
+
+/// Identifies a file in every zone: the number and the creation time of its first inode.
+pub type FileId = (u64, i64);
+
+/// One end of a move between zones.
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+pub struct MoveRecord {
+    /// The inode at this end. The record means nothing in a fork or a copy of it.
+    #[prost(uint64, tag = "1")]
+    pub of: u64,
+    /// The zone and the inode at the other end.
+    #[prost(string, tag = "2")]
+    pub zone: String,
+    #[prost(uint64, tag = "3")]
+    pub ino: u64,
+    /// The revision at which the moved state began in the old zone.
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+    #[prost(sfixed64, tag = "5")]
+    pub time: i64,
+    /// The two parts of the [`FileId`].
+    #[prost(uint64, tag = "6")]
+    pub first_ino: u64,
+    #[prost(sfixed64, tag = "7")]
+    pub first_created: i64,
+    /// Whether the move crossed no border.
+    #[prost(bool, tag = "8")]
+    pub in_tree: bool,
+}
+
+impl MoveRecord {
+    pub fn file(&self) -> FileId {
+        (self.first_ino, self.first_created)
+    }
 }
 
 /// An object or folder in an attached store.
@@ -341,6 +383,26 @@ impl Replaced {
 }
 
 impl InodeRecord {
+    /// Returns the file that this state of the inode `ino` belongs to.
+    pub fn file_id(&self, ino: u64) -> FileId {
+        let moved = self.moved_from.as_deref().filter(|it| it.of == ino);
+        moved
+            .or(self.departure(ino))
+            .map_or((ino, self.created), MoveRecord::file)
+    }
+
+    /// Returns the move within the tree that created the inode `ino`.
+    pub fn arrival(&self, ino: u64) -> Option<&MoveRecord> {
+        self.moved_from
+            .as_deref()
+            .filter(|it| it.of == ino && it.in_tree)
+    }
+
+    /// Returns the move within the tree that removed the inode `ino`.
+    pub fn departure(&self, ino: u64) -> Option<&MoveRecord> {
+        self.moved_to.as_deref().filter(|it| it.of == ino)
+    }
+
     /// Returns a copy of this record with empty content.
     #[must_use]
     pub fn emptied(&self, algorithm: HashAlgorithm) -> Self {

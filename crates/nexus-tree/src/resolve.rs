@@ -18,7 +18,7 @@ use crate::view::View;
 /// many, the inconsistency is treated as corruption.
 pub const TORN_MAX: usize = 16;
 /// The maximum number of symbolic links followed in one resolution, as on Linux.
-const LINKS_MAX: usize = 40;
+pub const LINKS_MAX: usize = 40;
 
 /// A source of dentries and link targets for path resolution.
 pub trait Names: Sync {
@@ -108,8 +108,8 @@ pub struct Link {
     pub chain: Chain,
     /// The full path that was being resolved when the link was found.
     pub on: String,
-    /// Whether the link's target has more `..` components than the link has ancestors.
-    pub leaves_root: bool,
+    /// The link's target, as it is stored.
+    pub target: String,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -160,7 +160,8 @@ impl ResolvedPath<'_> {
     }
 }
 
-fn circle(path: &str) -> Error {
+/// Returns the error for a path with too many links.
+pub fn circle(path: &str) -> Error {
     Error::limit("too many symbolic links; the path probably contains a loop")
         .with("links_max", LINKS_MAX)
         .with("loop", true)
@@ -194,13 +195,13 @@ pub async fn resolve<'p>(
             }
             WalkResult::Gone(missing) => End::Missing(missing),
             WalkResult::Follow(..) if links.len() == LINKS_MAX => End::Circle,
-            WalkResult::Follow(link, target, leaves_root) => {
-                let on = std::mem::replace(&mut path, Cow::Owned(target)).into_owned();
+            WalkResult::Follow(link, next, target) => {
+                let on = std::mem::replace(&mut path, Cow::Owned(next)).into_owned();
                 links.push(Link {
                     path: link,
                     chain,
                     on,
-                    leaves_root,
+                    target,
                 });
                 continue;
             }
@@ -219,8 +220,8 @@ enum WalkResult {
     End(End),
     /// A link was removed after its name was read. The value is the number of missing components.
     Gone(usize),
-    /// The link's path, the path to resolve next, and [`Link::leaves_root`].
-    Follow(String, String, bool),
+    /// The link's path, the path to resolve next, and the link's target.
+    Follow(String, String, String),
 }
 
 async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, WalkResult)> {
@@ -246,8 +247,7 @@ async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, Wa
             chain.push(dentry.ino);
             let link = path[..path.len() - after.len()].to_owned();
             let next = path::follow(before, &target, after)?;
-            let result = WalkResult::Follow(link, next, path::leaves_root(before, &target));
-            return Ok((chain, result));
+            return Ok((chain, WalkResult::Follow(link, next, target)));
         }
         chain.push(dentry.ino);
         here = dentry;

@@ -39,6 +39,16 @@ pub struct SnapshotRecord {
 }
 
 impl SnapshotRecord {
+    /// Returns the fields that all parts of the snapshots in `zone` share. A part has no directory.
+    pub fn part(zone: &str) -> Self {
+        Self {
+            path: "/".to_owned(),
+            description: format!("part of a snapshot in the zone {zone}"),
+            part_of: Some(zone.to_owned()),
+            ..Self::default()
+        }
+    }
+
     /// Decodes a row and fills in the revision.
     pub fn decode_row(row: Value) -> Result<Self> {
         let mut record: Self = records::decode(row.bytes)?;

@@ -12,6 +12,7 @@ use nexus_service_api::helpers::Scanner;
 use nexus_service_api::{Authorizer, Clock};
 use tokio::sync::Notify;
 
+use crate::backdated::Backdated;
 use crate::cache::MetaCache;
 use crate::callbacks::CommitCallbacks;
 use crate::content::{ContentConfig, ContentStore};
@@ -156,6 +157,7 @@ impl Tree {
                 stores.metastore,
                 Arc::clone(&quotas.storage),
                 Arc::clone(&prepared),
+                Backdated::default(),
             )),
             objects: Arc::new(MeteredObjects(stores.objects, Arc::clone(&quotas.storage))),
         };

@@ -35,7 +35,7 @@ pub(crate) struct Setup {
 
 pub(crate) struct Cluster {
     setup: Setup,
-    key: String,
+    pub(crate) key: String,
     /// The number of the first node.
     first: usize,
     /// The process of each node, starting with the first. An entry is `None` while its node is down.

@@ -21,6 +21,8 @@ const PATIENCE_SECONDS: u32 = 10;
 pub(crate) struct Zone {
     pub(crate) name: String,
     pub(crate) key: String,
+    /// The start of the paths at which the key reaches the zone.
+    pub(crate) directory: String,
     /// The acknowledged contents of the files `f0`, `f1` and so on. The file `log` has one
     /// appended line for each.
     files: Vec<Vec<u8>>,
@@ -31,6 +33,7 @@ impl Zone {
         Self {
             name,
             key,
+            directory: String::new(),
             files: Vec::new(),
         }
     }

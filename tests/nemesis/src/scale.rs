@@ -3,6 +3,7 @@
 
 mod idle_zones;
 mod throttle;
+mod tree;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -28,6 +29,10 @@ const TIMEOUT_SECONDS: u32 = 120;
 enum Part {
     /// The write rate of 6 Raft nodes against 3.
     Raft,
+    /// The same through mounts with a key of the root zone, and the CPU time of that zone's leader.
+    Tree,
+    /// How long a snapshot of 100 zones pauses their writers.
+    Snapshot,
     /// The write rate of 3 nodes on PostgreSQL against 1.
     Database,
     /// One zone with 100 clients, on PostgreSQL against redb.
@@ -50,7 +55,7 @@ pub(crate) struct Options {
     /// How long each rate is measured.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// The percentage of a core that each node gets in the parts raft and database.
+    /// The percentage of a core that each node gets in the parts raft, tree and database.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u32).range(2..=100))]
     share: u32,
     /// The size of each streamed file.
@@ -119,6 +124,8 @@ pub(crate) fn run(program: &Path, servers: Option<&Servers>, options: &Options) 
                     ">= 0.5",
                 );
             }
+            Part::Tree => bench.tree()?,
+            Part::Snapshot => bench.snapshot()?,
             Part::Stream => bench.stream()?,
             Part::Failover => bench.failover()?,
             Part::Idle => bench.idle()?,
@@ -169,16 +176,7 @@ impl Bench<'_> {
         let cluster = self.start(setup, nodes)?;
         let zones = create_zones(&cluster, 0..BUSY_ZONES)?;
         cluster.wait_until_spread()?;
-        let (placement, mut clients) = (cluster.placement()?, Vec::new());
-        for zone in &zones {
-            let leader = placement
-                .leader(&zone.name)
-                .context("a zone has no leader")?;
-            // The leader must stay where its clients are.
-            pin(&cluster, zone, leader)?;
-            clients.extend([(zone, leader); CLIENTS_PER_ZONE]);
-        }
-        let seconds = self.options.seconds;
+        let (clients, seconds) = (at_leaders(&cluster, &zones)?, self.options.seconds);
         throttle::run(cluster, self.options.share, &|| {
             warm_rate(&clients, seconds)
         })
@@ -333,6 +331,19 @@ fn show_growth(what: &str, before: [f64; 2], after: [f64; 2], zones: usize) {
     println!("a replica of {what} with one file: {memory:.0} KiB of memory, {disk:.0} KiB on disk");
 }
 
+/// Returns the clients of some zones, each with its zone's leader, which is pinned to that node.
+fn at_leaders<'a>(cluster: &Cluster, zones: &'a [Zone]) -> Result<Vec<(&'a Zone, usize)>> {
+    let (placement, mut clients) = (cluster.placement()?, Vec::new());
+    for zone in zones {
+        let leader = placement
+            .leader(&zone.name)
+            .context("a zone has no leader")?;
+        pin(cluster, zone, leader)?;
+        clients.extend([(zone, leader); CLIENTS_PER_ZONE]);
+    }
+    Ok(clients)
+}
+
 fn pin(cluster: &Cluster, zone: &Zone, leader: usize) -> Result<()> {
     patiently(|| {
         cluster
@@ -352,7 +363,11 @@ fn flood(clients: &[(&Zone, usize)], seconds: u64) -> Result<f64> {
         let mut created = 0.0;
         for number in (0_u32..).take_while(|_| Instant::now() < end) {
             content[..4].copy_from_slice(&number.to_le_bytes());
-            if let Err(error) = api.write(node, &format!("{prefix:x}-{number}"), &content) {
+            if let Err(error) = api.write(
+                node,
+                &format!("{}{prefix:x}-{number}", zone.directory),
+                &content,
+            ) {
                 failed.send(error)?;
                 pause(50);
             } else {

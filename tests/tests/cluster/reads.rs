@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use nexus_client::{Client, WriteOptions};
+use nexus_testkit::postgres_server::PostgresServer;
 use nexus_tests::http::{Answer, file};
 use nexus_tests::{Cluster, Http, Random, WAIT_MAX, run, widened};
 use rustix::process::Signal;
@@ -86,7 +87,20 @@ fn memories_work_through_a_follower_and_what_is_forgotten_leaves_its_cache() {
 
 #[test]
 fn a_follower_answers_as_the_leader_after_every_change() {
-    let cluster = Cluster::of(2);
+    check_random_changes(&Cluster::of(2));
+}
+
+#[test]
+fn a_member_on_a_database_follows_the_root_zone() {
+    let server = PostgresServer::start();
+    let cluster = Cluster::on_database(&server.uri("nexus"), 2);
+    // The first node keeps the lease of the root zone.
+    check_random_changes(&cluster);
+    check_keys_and_roles(&cluster, 1);
+    check_downloads(&cluster, 1);
+}
+
+fn check_random_changes(cluster: &Cluster) {
     let (paths, mut random) = (["/a", "/b", "/a/x", "/b/x", "/a/x/y"], Random::new(11));
     let (members, mut found) = ([cluster.http(1), cluster.http(0)], 0);
     for step in 0..widened(60) {
@@ -135,7 +149,11 @@ fn a_follower_goes_by_the_keys_and_roles_of_now_in_every_zone() {
 #[test]
 fn a_follower_goes_on_serving_reads_when_keys_and_roles_change() {
     let cluster = Cluster::of(2);
-    let (cli, follower) = (cluster.cli_at_any(), cluster.http(1 - cluster.leader(0)));
+    check_keys_and_roles(&cluster, 1 - cluster.leader(0));
+}
+
+fn check_keys_and_roles(cluster: &Cluster, follower: usize) {
+    let (cli, follower) = (cluster.cli_at_any(), cluster.http(follower));
     cli.ok("write -p /private/f text".split(' '));
     cli.ok(["restrict", "/private"]);
     let target = file("/private/f");
@@ -151,6 +169,8 @@ fn a_follower_goes_on_serving_reads_when_keys_and_roles_change() {
         let after_role = ask(&reader, "GET", &target, b"").ok();
         cli.ok(["unshare", "/private", "--with", &name]);
         assert_eq!(ask(&reader, "GET", &target, b"").status, 404);
+        cli.ok(["keys", "revoke", &name]);
+        assert_eq!(ask(&reader, "GET", "/api/v2/list?path=/", b"").status, 401);
         is_of_a_follower(&after_key) && is_of_a_follower(&after_role)
     });
     assert!(served);
@@ -260,14 +280,14 @@ fn an_upload_that_the_leader_refuses_is_refused_so_by_a_follower() {
 }
 
 /// Sends the beginning of a request, and returns the connection.
-fn begin(address: &str, key: &str, line: &str, rest: &str) -> BufReader<TcpStream> {
+pub(super) fn begin(address: &str, key: &str, line: &str, rest: &str) -> BufReader<TcpStream> {
     let mut socket = TcpStream::connect(address).unwrap();
     let headers = format!("Host: {address}\r\nConnection: close\r\nAuthorization: Bearer {key}");
     write!(socket, "{line} HTTP/1.1\r\n{headers}\r\n{rest}").unwrap();
     BufReader::new(socket)
 }
 
-fn head_of(socket: &mut BufReader<TcpStream>) -> String {
+pub(super) fn head_of(socket: &mut BufReader<TcpStream>) -> String {
     socket
         .lines()
         .map(Result::unwrap)
@@ -277,9 +297,13 @@ fn head_of(socket: &mut BufReader<TcpStream>) -> String {
 
 #[test]
 fn a_download_from_a_follower_ends_with_its_key_after_the_zone_was_reopened() {
-    const BYTES: usize = 24 << 20;
     let cluster = Cluster::of(2);
-    let (cli, follower) = (cluster.cli_at_any(), cluster.doors(1 - cluster.leader(0)));
+    check_downloads(&cluster, 1 - cluster.leader(0));
+}
+
+fn check_downloads(cluster: &Cluster, follower: usize) {
+    const BYTES: usize = 24 << 20;
+    let (cli, follower) = (cluster.cli_at_any(), cluster.doors(follower));
     ask(&cluster.http(0), "PUT", &file("/f"), &vec![7; BYTES]).ok();
     let polling = nexus_tests::Polling::by_process();
     let [mut ann, mut bob] = ["ann", "bob"].map(|name| {

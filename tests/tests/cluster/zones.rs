@@ -5,6 +5,7 @@ use std::process::Command;
 use nexus_tests::{Cli, Cluster, Home, Polling, Process, Random, WAIT_MAX, binary, run};
 
 use super::{ask, patiently};
+use crate::automation::{enable, until};
 
 /// Settings with which a zone is closed after a second, and the log says so.
 pub(super) const QUICKLY_IDLE: [(&str, &str); 2] = [
@@ -129,15 +130,25 @@ fn a_zone_that_nobody_uses_is_closed_and_one_that_is_watched_is_not() {
     cluster.start_with(0, &QUICKLY_IDLE);
     let cli = cluster.cli(0);
     patiently(&cli, "zone create watched");
-    let watch = Process::start(&mut cli.command("--zone watched watch --after 0".split(' ')));
-    cli.ok("write /zone:watched/first text".split(' '));
-    watch.wait_for_line("the write", WAIT_MAX, |line| line.find("/first"));
+    cli.ok("mkdir /followed".split(' '));
+    cli.ok("zones split /followed".split(' '));
+    let text = "on: { files: { paths: '/followed/*' } }\nsteps: [{ copy: { to: /copies/ } }]";
+    enable(&cli, "/.nexus/workflows/copy.yaml", text);
+    let follow = |name: &str| {
+        cli.ok(["write", &format!("/zone:followed/{name}"), "x"]);
+        until(&cli, &format!("cat /copies/{name}"), |it| it == "x");
+    };
     let closings = |zone| {
         let log = cluster.process(0).log();
         log.lines()
             .filter(|line| line.contains("closed an idle zone") && line.contains(zone))
             .count()
     };
+    let before_following = closings("followed");
+    follow("first");
+    let watch = Process::start(&mut cli.command("--zone watched watch --after 0".split(' ')));
+    cli.ok("write /zone:watched/first text".split(' '));
+    watch.wait_for_line("the write", WAIT_MAX, |line| line.find("/first"));
     let before = closings("watched");
     cli.ok("zone create unused --files 1".split(' '));
     cli.ok("write /zone:unused/f text".split(' '));
@@ -145,6 +156,10 @@ fn a_zone_that_nobody_uses_is_closed_and_one_that_is_watched_is_not() {
     cluster
         .process(0)
         .wait_for_line("the closing", WAIT_MAX, is_closed);
+    Polling::by_request().until("the followed zone closes", || {
+        closings("followed") > before_following
+    });
+    follow("second");
     assert_eq!(closings("watched"), before);
     assert_eq!(cli.ok(["cat", "/zone:unused/f"]), "text");
     assert!(

@@ -1,11 +1,14 @@
 //! Sends the same random requests to a plain tree and to one that is split at random, and compares the
 //! responses and the trees. The requests are made from the schemas in the operation table.
+//!
+//! `NEXUS_REPLAY` selects one seed, or a file with the trace that a failure has printed.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use nexus_api::{Asks, AtMount, Right, Routing};
 use nexus_app::encoded::{Served, catalog, schemas};
-use nexus_tests::http::{Answer, encode};
+use nexus_tests::http::{Answer, encode, file};
 use nexus_tests::{Home, Http, Node, Random, widened};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -24,7 +27,11 @@ struct Plan {
     volatile: Vec<String>,
     unordered: Vec<String>,
     within_one_zone: Vec<String>,
-    since_the_split: Vec<String>,
+    first_half: Vec<String>,
+    second_half: Vec<String>,
+    fixed: BTreeMap<String, String>,
+    refuse_hidden_paths: Vec<String>,
+    status_only: Vec<String>,
     not_compared: Vec<String>,
 }
 
@@ -39,14 +46,18 @@ fn names(list: &[String], operation: &Served) -> bool {
         .any(|it| it == row.name || it.strip_suffix("/*") == Some(row.group))
 }
 
+fn json_operations() -> impl Iterator<Item = &'static Served> {
+    catalog()
+        .iter()
+        .filter(|it| (it.json.is_some() || it.json_items.is_some()) && !it.row.address.is_empty())
+}
+
 impl Plan {
-    fn operations(&self, has_whole_history: bool) -> Vec<&'static Served> {
-        let chosen = catalog().iter().filter(|it| {
+    fn operations(&self, except: &[String]) -> Vec<&'static Served> {
+        let chosen = json_operations().filter(|it| {
             (it.policy.at_mount != AtMount::Stays || it.policy.routing != Routing::Zone)
-                && (it.json.is_some() || it.json_items.is_some())
-                && !it.row.address.is_empty()
                 && !names(&self.not_compared, it)
-                && (has_whole_history || !names(&self.since_the_split, it))
+                && !names(except, it)
         });
         let weighted = |it| vec![it; if names(&self.frequent, it) { 4 } else { 1 }];
         chosen.flat_map(weighted).collect()
@@ -79,22 +90,56 @@ impl Plan {
         request
     }
 
+    /// Returns steps of the form `CALLER OPERATION REQUEST`. With an even seed, the tree is split at the start.
+    fn trace(&self, seed: usize) -> Vec<String> {
+        let (random, is_early) = (&mut Random::new(seed as u64), seed.is_multiple_of(2));
+        let mut splits = Vec::from_iter(self.splits.iter().rev());
+        splits.remove(random.below(splits.len()));
+        let halves = [&self.second_half, &self.first_half].map(|other| self.operations(other));
+        let mut steps = Vec::new();
+        for number in 0..self.requests {
+            while let Some(path) =
+                splits.pop_if(|_| is_early || random.below(self.requests / 8) == 0)
+            {
+                let name = format!("z{}", steps.len());
+                steps.push(format!("0 split {}", json!({ "path": path, "name": name })));
+            }
+            steps.extend(self.fixed.get(&number.to_string()).cloned());
+            let caller = random.below(6).saturating_sub(2);
+            let (name, request) = if number < 10 || random.below(5) == 0 {
+                let (path, text) = (
+                    pick(random, &self.values["file"]),
+                    format!("line {number}\n"),
+                );
+                ("write", json!({ "path": path, "text": text }))
+            } else {
+                let operation = pick::<&Served>(random, &halves[2 * number / self.requests]);
+                (operation.row.name, self.request(operation, random).into())
+            };
+            steps.push(format!("{caller} {name} {request}"));
+        }
+        steps
+    }
+
     /// Removes what differs between any two nodes.
-    fn strip(&self, value: &mut Value) {
+    fn strip(&self, operation: &str, value: &mut Value) {
         match value {
-            Value::Array(items) => items.iter_mut().for_each(|item| self.strip(item)),
+            Value::Array(items) => items
+                .iter_mut()
+                .for_each(|item| self.strip(operation, item)),
             Value::Object(fields) => fields.retain(|name, field| {
-                self.strip(field);
+                self.strip(operation, field);
                 if let Some(items) = field
                     .as_array_mut()
                     .filter(|_| self.unordered.contains(name))
                 {
                     items.sort_by_key(Value::to_string);
                 }
-                if name == "warnings" {
+                if name == "warnings" || name == "missing" {
                     *field = json!(field.as_array().map(Vec::len));
                 }
                 !self.volatile.contains(name)
+                    && !self.volatile.contains(&format!("{operation}.{name}"))
             }),
             _ => {}
         }
@@ -104,6 +149,7 @@ impl Plan {
 /// The status of a response, and its items or its error.
 struct Reply {
     status: u16,
+    left_out: String,
     body: Value,
 }
 
@@ -111,6 +157,7 @@ impl From<Answer> for Reply {
     fn from(answer: Answer) -> Self {
         Self {
             status: answer.status,
+            left_out: answer.header("x-nexus-left-out").to_owned(),
             body: json!(answer.lines()),
         }
     }
@@ -125,7 +172,7 @@ fn send(http: &Http, operation: &Served, request: &Map<String, Value>) -> Reply 
         let rest = send(http, operation, &request).body;
         for (name, field) in reply.body[0].as_object_mut().unwrap() {
             if let Some(items) = field.as_array_mut() {
-                items.extend_from_slice(rest[0][name].as_array().unwrap());
+                items.extend_from_slice(rest[0][name].as_array().map_or(&[][..], Vec::as_slice));
             }
         }
     }
@@ -179,71 +226,101 @@ struct Trial<'a> {
     plan: &'a Plan,
     plain: [Http; 4],
     split: [Http; 4],
-    /// The requests that changed something, and the differences.
+    /// The steps that changed something or differed, with the differences as comments.
     story: Vec<String>,
     differences: usize,
-    zones: usize,
 }
 
 impl Trial<'_> {
     /// The wording of errors and warnings may differ.
-    fn compare(&mut self, what: &str, plain: &Reply, split: &Reply) -> bool {
-        let [expected, found] = [plain, split].map(|reply| {
-            let mut whole = json!({ "status": reply.status, "body": reply.body });
-            self.plan.strip(&mut whole);
+    fn compare(&mut self, operation: &str, plain: &Reply, split: &Reply) -> bool {
+        let [expected, found] = [plain, split].map(|it| {
+            let mut whole =
+                json!({ "status": it.status, "left_out": it.left_out, "body": it.body });
+            self.plan.strip(operation, &mut whole);
             whole
         });
         let is_same = plain.status == split.status && (plain.status >= 300 || expected == found);
         if !is_same {
-            self.story
-                .push(format!("DIFFERS {what}\n plain {expected}\n split {found}"));
+            self.story.push(format!(
+                "# DIFFERS {operation}\n# plain {expected}\n# split {found}"
+            ));
             self.differences += 1;
         }
         is_same
     }
 
-    fn on_both(&mut self, what: &str, caller: usize, ask: impl Fn(&Http) -> Answer) -> bool {
-        let (plain, split) = (ask(&self.plain[caller]), ask(&self.split[caller]));
-        self.compare(&format!("{caller} {what}"), &plain.into(), &split.into())
-    }
-
-    fn split_at(&mut self, path: &str) {
-        let request = json!({ "path": path, "name": format!("z{}", self.story.len()) });
-        let answer = self.split[0].post("/api/v2/mounts/split", &request);
-        self.zones += usize::from(answer.status == 200);
-        self.story.push(format!("split {path}: {}", answer.status));
-    }
-
-    /// Returns whether the trees are still the same for the caller.
-    fn step(&mut self, operation: &Served, caller: usize, random: &mut Random) -> bool {
-        let request = self.plan.request(operation, random);
-        let what = format!("{caller} {} {}", operation.row.name, json!(request));
-        let split = send(&self.split[caller], operation, &request);
+    /// Returns whether the step has changed a tree.
+    fn step(&mut self, step: &str) -> bool {
+        let (caller, rest) = step.split_once(' ').unwrap();
+        let (name, request) = rest.split_once(' ').unwrap();
+        let caller: usize = caller.parse().unwrap();
+        let request: Map<String, Value> = serde_json::from_str(request).unwrap();
+        let (plain, split) = (&self.plain[caller], &self.split[caller]);
+        if name == "split" {
+            return split.post("/api/v2/mounts/split", &request.into()).status == 200;
+        }
+        if name == "write" {
+            let [path, text] = ["path", "text"].map(|field| request[field].as_str().unwrap());
+            let [plain, split] = [plain, split].map(|http| {
+                let write = http
+                    .request("PUT", &(file(path) + "?parents=true"))
+                    .body(text);
+                Reply::from(write.header("x-nexus-session", "work").send())
+            });
+            self.compare(name, &plain, &split);
+            return plain.status.min(split.status) < 300;
+        }
+        let operation = json_operations().find(|it| it.row.name == name).unwrap();
+        let split = send(split, operation, &request);
         if split.status == 501 && names(&self.plan.within_one_zone, operation) {
-            return true;
+            return false;
         }
-        let plain = send(&self.plain[caller], operation, &request);
-        // A move between zones first reads its source, so it does not find one that is hidden.
-        if (operation.row.name, plain.status, split.status) != ("rename", 403, 404) {
-            self.compare(&what, &plain, &split);
+        let plain = send(plain, operation, &request);
+        let is_excused = match plain.status == split.status {
+            true => names(&self.plan.status_only, operation),
+            false => {
+                split.status >= 400
+                    && names(&self.plan.refuse_hidden_paths, operation)
+                    && self.names_hidden_path(caller, &request)
+            }
+        };
+        if !is_excused {
+            self.compare(name, &plain, &split);
         }
-        if operation.row.right == Right::Read || plain.status.min(split.status) >= 300 {
-            return true;
-        }
-        self.story.push(what);
-        self.trees_agree(random.below(4))
+        operation.row.right != Right::Read && plain.status.min(split.status) < 300
+    }
+
+    /// Returns whether a request has a path at or below one that exists, and that the caller cannot see.
+    fn names_hidden_path(&self, caller: usize, request: &Map<String, Value>) -> bool {
+        let sees = |caller: usize, path: &Path| {
+            self.plain[caller]
+                .get(&format!("/api/v2/stat?path={}", path.display()))
+                .status
+                == 200
+        };
+        let texts = request
+            .values()
+            .filter_map(|it| it.as_str().or(it[0].as_str()));
+        texts
+            .flat_map(|text| Path::new(text).ancestors())
+            .any(|path| sees(0, path) && !sees(caller, path))
     }
 
     fn trees_agree(&mut self, caller: usize) -> bool {
-        self.on_both("tree", caller, |http| {
-            http.get("/api/v2/list?path=/&recursive=true&details=true")
-                .ok()
-        })
+        let [plain, split] = [&self.plain, &self.split].map(|callers| {
+            Reply::from(
+                callers[caller]
+                    .get("/api/v2/list?path=/&recursive=true&details=true")
+                    .ok(),
+            )
+        });
+        self.compare(&format!("the tree of caller {caller}"), &plain, &split)
     }
 }
 
-/// With an even seed, the tree is split before it has a history, so that histories can be compared too.
-fn try_seed(plan: &Plan, seed: usize) -> Option<String> {
+/// Returns a trace that reproduces the differences, if there are any.
+fn run(plan: &Plan, steps: Vec<String>) -> Option<String> {
     let homes = [Home::new(), Home::new()];
     let nodes = homes.each_ref().map(Home::start);
     let [plain, split] = nodes.each_ref().map(|node| callers(node, plan));
@@ -253,35 +330,40 @@ fn try_seed(plan: &Plan, seed: usize) -> Option<String> {
         split,
         story: Vec::new(),
         differences: 0,
-        zones: 0,
     };
-    let (random, is_early) = (&mut Random::new(seed as u64), seed.is_multiple_of(2));
-    let mut splits = Vec::from_iter(plan.splits.iter().rev());
-    splits.remove(random.below(splits.len()));
-    let operations = plan.operations(is_early);
-    for number in 0..plan.requests {
-        while let Some(path) = splits.pop_if(|_| is_early || random.below(plan.requests / 8) == 0) {
-            trial.split_at(path);
-        }
-        let caller = random.below(6).saturating_sub(2);
-        if number < 10 || random.below(5) == 0 {
-            let path = pick(random, &plan.values["file"]).as_str().unwrap();
-            trial.story.push(format!("{caller} write {path}"));
-            trial.on_both(path, caller, |http| {
-                http.write(path, format!("line {number}\n"))
-            });
-        } else if !trial.step(pick::<&Served>(random, &operations), caller, random) {
-            break;
-        }
-    }
-    let is_same = (0..4).all(|caller| trial.trees_agree(caller)) && trial.differences == 0;
-    (!is_same || trial.zones == 0).then(|| format!("seed {seed}:\n{}", trial.story.join("\n")))
+    let agree = steps.into_iter().all(|step| {
+        let before = trial.differences;
+        trial.story.push(step.clone());
+        let has_changed = trial.step(&step);
+        trial
+            .story
+            .pop_if(|_| !has_changed && trial.differences == before);
+        !has_changed || trial.trees_agree(trial.story.len() % 4)
+    });
+    let is_same = agree && (0..4).all(|caller| trial.trees_agree(caller)) && trial.differences == 0;
+    let was_split = trial.story.iter().any(|step| step.starts_with("0 split "));
+    (!is_same || !was_split).then(|| trial.story.join("\n"))
 }
 
 #[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a developer selects a case through the environment"
+)]
 fn a_split_tree_answers_like_a_plain_one() {
-    let plan = std::fs::read_to_string("tests/federation/differential.toml").unwrap();
-    let plan: Plan = toml::from_str(&plan).unwrap();
-    let failures = Vec::from_iter((0..widened(2)).filter_map(|seed| try_seed(&plan, seed)));
+    let read = |path: &str| std::fs::read_to_string(path).unwrap();
+    let plan: Plan = toml::from_str(&read("tests/federation/differential.toml")).unwrap();
+    let cases = match std::env::var("NEXUS_REPLAY") {
+        Ok(case) => vec![case],
+        Err(_) => (0..widened(2)).map(|seed| seed.to_string()).collect(),
+    };
+    let failures = Vec::from_iter(cases.iter().filter_map(|case| {
+        let mut steps = match case.parse() {
+            Ok(seed) => plan.trace(seed),
+            Err(_) => read(case).lines().map(str::to_owned).collect(),
+        };
+        steps.retain(|line| !line.is_empty() && !line.starts_with('#'));
+        run(&plan, steps).map(|trace| format!("# NEXUS_REPLAY={case}\n{trace}"))
+    }));
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }

@@ -42,21 +42,75 @@ fn a_webhook_gets_each_visible_change_of_its_subzones_once() {
         ],
     );
     let mut ids = HashSet::new();
-    let mut write = |cli: &Cli, path: &str| {
-        cli.ok(["write", path, "x"]);
-        let event: Value = serde_json::from_str(&receiver.next().1).unwrap();
+    let next = || serde_json::from_str::<Value>(&receiver.next().1).unwrap();
+    let paths = ["/co/eng/ml/a", "/co/eng/b", "/co/c"];
+    for path in paths {
+        admin.ok(["write", path, "x"]);
+        let event = next();
         assert_eq!(event["subject"], path, "{event}");
         assert_eq!(event["data"]["actor"], "user:admin");
         assert!(ids.insert(event["id"].to_string()));
-    };
-    for path in ["/co/eng/ml/a", "/co/eng/b", "/co/c"] {
-        write(&admin, path);
     }
-    let listed = until(&ann, "webhooks deliveries all", |it| it.contains("/co/c"));
-    assert!(listed.contains("/co/eng/ml/a"));
+    until(&ann, "webhooks deliveries all", |it| {
+        paths.iter().all(|path| it.contains(path))
+    });
     assert!(node.stop().success());
+
     let node = start();
-    write(&node.cli(), "/co/eng/ml/d");
+    // A node that stops slowly may not have stored its last deliveries.
+    let mut subjects = std::iter::repeat_with(next)
+        .filter(|it| !ids.contains(&it["id"].to_string()))
+        .map(|it| it["subject"].clone());
+    for (script, subject) in [
+        ("write /co/eng/ml/d x", "/co/eng/ml/d"),
+        (
+            "mkdir -p /out/z; zones split /out/z; write /out/z/early x; mv /out /co/in",
+            "/co/in",
+        ),
+        ("write /co/in/z/late x", "/co/in/z/late"),
+    ] {
+        super::all(&node.cli(), script);
+        assert_eq!(subjects.next().unwrap(), subject);
+    }
+}
+
+#[test]
+fn a_directory_that_arrives_triggers_for_the_files_of_its_subzones() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    let text = "on: { files: { paths: '/in/**' } }\nsteps:\n\
+        - write: { path: /seen, append: true, content: '{{ event.path }} ' }";
+    enable(&ann, "/.nexus/workflows/note.yaml", text);
+    super::all(
+        &admin,
+        "write -p /out/a/b/1 x; write -p /out/a/hr/pay x; restrict /out/a/hr; zones split /out/a; \
+         zones split /out/a/b; zones create other --at /out/other; write /out/other/f x",
+    );
+    let mut expected = Vec::new();
+    for (script, paths) in [
+        (
+            "write /out/a/2 x; mv /out /in; write /in/a/3 x",
+            "/in/a/b/1 /in/a/2 /in/a/3",
+        ),
+        ("mv /in/a/b /in/a/c", "/in/a/c/1"),
+        ("mv /in/a /in/d", "/in/d/c/1 /in/d/2 /in/d/3"),
+        (
+            "--session s rm -r /in/d; undo --session s",
+            "/in/d/c/1 /in/d/2 /in/d/3",
+        ),
+        ("write /in/d/c/4 x; write /in/d/5 x", "/in/d/c/4 /in/d/5"),
+    ] {
+        super::all(&admin, script);
+        expected.extend(paths.split(' '));
+        let seen = until(&admin, "cat /seen", |it| {
+            it.split_whitespace().count() >= expected.len()
+        });
+        let mut seen = Vec::from_iter(seen.split_whitespace());
+        seen.sort_unstable();
+        expected.sort_unstable();
+        assert_eq!(seen, expected, "{script}");
+    }
 }
 
 #[test]

@@ -1,16 +1,9 @@
 //! Tests forks, merges and workspaces below and above mounts.
 
-use nexus_tests::{Cli, Home};
+use nexus_tests::Home;
 
-use super::{lines, mount_both};
+use super::{all, lines, mount_both};
 use crate::sharing::{key, ok, refused};
-
-#[track_caller]
-fn all(cli: &Cli, script: &str) {
-    for line in script.split("; ") {
-        ok(cli, line);
-    }
-}
 
 #[test]
 fn a_fork_includes_nested_subzones_and_keeps_their_restrictions() {
@@ -70,9 +63,14 @@ fn a_fork_includes_nested_subzones_and_keeps_their_restrictions() {
         &ann,
         "--session s fork /co /try; --session s write /co/g five",
     );
-    assert!(ok(&ann, "undo --session s --on-conflict skip").contains("several zones"));
+    ok(&admin, "write /try/a/b/f theirs");
+    assert!(ok(&ann, "undo --session s --on-conflict skip").contains("changes in a subzone"));
     assert_eq!(ok(&ann, "cat /co/g"), "other");
-    ok(&ann, "rm -r /try");
+    all(&ann, "rm -r /try; fork /co /try; undo --last");
+    all(
+        &ann,
+        "--session t fork /co /try; --session t write /try/a/b/f six; undo --session t",
+    );
 
     ok(&admin, "zones create other --at /co/a/b/other");
     refused(&admin, "fork /co /try", "contains a mount");

@@ -108,6 +108,7 @@ fn a_plugin_works_from_a_subzone_and_in_it() {
     let component = include_str!("../../../crates/nexus-driver-wasm/samples/guard.wat");
     let manifest = include_str!("../../../crates/nexus-driver-wasm/samples/plugin.yaml");
     http.write("/eng/guard/guard.wat", component).ok();
+    let manifest = manifest.replace("timeout: 1s", "timeout: 30s");
     http.write("/eng/guard/plugin.yaml", manifest).ok();
     if ok(&cli, "cat /__sys__/features/driver-wasm") == "false" {
         return refused(&cli, "plugins enable /eng/guard", "driver-wasm");

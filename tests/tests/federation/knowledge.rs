@@ -120,7 +120,7 @@ fn a_split_changes_nobodys_memories() {
         ann,
         "mv /memories/users/ann/food.md /memories/users/ann/b.md",
     );
-    refused(ann, "forget /memories/users/ann/b.md", "move it back");
+    ok(ann, "forget /memories/users/ann/b.md");
     refused(bob, "recall --in /co", "not in a memory directory");
     ok(bob, "recall --in /memories");
     ok(bob, "forget /memories/users/bob/drink.md");
@@ -158,7 +158,12 @@ fn a_guest_has_its_own_memories_beyond_a_border() {
             "{found}"
         );
         ok(coder, &format!("forget {path}"));
-        assert!(coder.run(["recall", "--scope", "all"]).stdout.is_empty());
+        assert!(
+            coder
+                .run(["recall", "--wait", "--scope", "all"])
+                .stdout
+                .is_empty()
+        );
     }
     refused(&node.cli(), "links create /remote", "another cluster");
 }

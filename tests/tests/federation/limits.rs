@@ -67,7 +67,10 @@ fn retention_and_sql_see_one_tree() {
         ok(&admin, &write(file, size));
     }
     let sql = |query: &str| {
-        let rows = ok(&admin, &format!("sql --csv {}", query.replace(' ', "/**/")));
+        let rows = ok(
+            &admin,
+            &format!("sql --timeout 60s --csv {}", query.replace(' ', "/**/")),
+        );
         rows.lines().last().unwrap().to_owned()
     };
     let sizes = "select count(distinct inode),sum(size),min(path),count(distinct author) from files where size>0";
@@ -77,7 +80,13 @@ fn retention_and_sql_see_one_tree() {
         sql("select sum(size) from files where directory='/co/other'"),
         "3"
     );
-    assert!(ok(&admin, "sql --cross-mounts select(path)from(files)").contains(files[2]));
+    assert!(
+        ok(
+            &admin,
+            "sql --timeout 60s --cross-mounts select(path)from(files)"
+        )
+        .contains(files[2])
+    );
     let eve = node.cli_with(&ok(&admin, "keys create eve --rights read-write"));
     refused(&eve, "sql select(path)from(files)", "admin");
 

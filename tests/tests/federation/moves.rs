@@ -100,7 +100,7 @@ fn an_erasure_follows_splits_and_moves_and_stops_at_borders() {
     );
     ok(&cli, "erase /co --yes --cross-mounts");
     assert_eq!(ok(&cli, "ls /co/own"), "");
-    assert!(said(&cli, "rm -r /co").contains("a:/ was unmounted"));
+    assert!(said(&cli, "rm -r /co").contains("own:/ was unmounted"));
 }
 
 #[test]
@@ -152,8 +152,9 @@ fn reviews_and_warnings_include_subzones() {
     cli.ok(["write", "/co/f", "1\n2\n"]);
     assert_eq!(said(&eve, "--session m mv /co/f /co/a/b/"), "");
     cli.ok(["write", "/co/a/b/f", "1\n2\n3\n"]);
-    refused(&cli, "undo --session m", "others have changed");
-    assert_eq!(ok(&cli, "cat /co/a/b/f"), "1\n2\n3");
+    ok(&cli, "undo --session m");
+    assert_eq!(ok(&cli, "cat /co/f"), "1\n2\n3");
+    assert_eq!(ok(&cli, "ls /co/a/b"), "");
     run(&cli, &["write -p /hr/e/f x", "share /hr/e/f --with eve"]);
     refused(&eve, "cp -r nx:/hr/e nx:/co/a/e", "only part");
     for line in ["cp nx:/hr/d/pay nx:/co/a/pay", "mv /hr/d /co/a/b/"] {
@@ -162,4 +163,68 @@ fn reviews_and_warnings_include_subzones() {
             "{line}"
         );
     }
+}
+
+#[test]
+fn a_move_within_one_tree_is_a_rename() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let [ann, bob] = ["ann", "bob"].map(|name| node.cli_with(&key(&node, name)));
+    run(
+        &cli,
+        &[
+            "mkdir /a /b /d",
+            "zones split /a",
+            "zones split /b",
+            "restrict /b",
+        ],
+    );
+    let first = written(&ann, "/d/f", "one");
+    ok(&ann, "write /d/f two");
+    ok(&bob, "mv /d/f /a/f");
+    refused(&bob, "share /a/f --with ann", "only owners");
+    run(&ann, &["write /a/f three", "share /a/f --with bob"]);
+    ok(&cli, "--session m mv /a/f /b/f");
+    assert_eq!(ok(&bob, "cat /b/f --version 1"), "one");
+    assert!(said(&bob, "diff /b/f v1").contains("-one"));
+    assert_eq!(ok(&cli, "history /b/f").matches("user:ann").count(), 3);
+    ok(&cli, "--zone b unshare /f --with user:@root/bob");
+    ok(&cli, "undo --session m");
+    assert!(!ok(&cli, "who /a/f").contains("bob"));
+    assert_eq!(ok(&cli, "deleted /"), "");
+
+    run(
+        &cli,
+        &[
+            "snapshots create /d s",
+            "mv /a/f /d/g",
+            "rollback /d/g v2",
+            "write /a/f other",
+        ],
+    );
+    refused(&cli, "restore /d --to s", "moved here from another zone");
+    run(&cli, &["rm /a/f", "restore /d --to s"]);
+    assert_eq!([ok(&cli, "cat /a/f"), ok(&cli, "ls /d")], ["two", ""]);
+    ok(&cli, "erase /d/f --yes");
+    assert_eq!(ok(&cli, &first), "one");
+    ok(&cli, "erase /a/f --yes");
+    assert_eq!(ok(&cli, &first), "");
+
+    run(
+        &ann,
+        &[
+            "write -p /d/own/x/f 1",
+            "ln -s x/f /d/own/l",
+            "restrict /d/own",
+            "ln /d/own/x/f /d/own/h",
+        ],
+    );
+    refused(&ann, "mv /d/own /a/", "hard links");
+    ok(&ann, "rm /d/own/h");
+    assert_eq!(said(&ann, "mv /d/own /a/"), "");
+    assert!(!bob.run(["cat", "/a/own/x/f"]).status.success());
+    ok(&cli, "write /a/own/l 2");
+    ok(&ann, "undo --last");
+    assert_eq!([ok(&ann, "cat /d/own/l"), ok(&ann, "ls /a")], ["2", ""]);
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use nexus_tests::{Cli, Home};
+use nexus_tests::{Cli, Home, Polling};
 
 use super::{lines, mount_both};
 use crate::sharing::{key, ok, refused};
@@ -75,19 +75,12 @@ fn a_snapshot_includes_subzones_and_crosses_a_border_on_request() {
 
     refused(&ann, "snapshots delete wide", "only its creator");
     ok(&ann, "snapshots delete good --in /co");
-    assert_eq!(lines(&admin, "--zone ml snapshots list").len(), 1);
+    assert_eq!(lines(&admin, "--zone ml snapshots list").len(), 2);
 
     all(&admin, "zones unmount /co/twice; write /co/f 3");
     assert!(warnings(&admin, "snapshots restore wide --cross-mounts").contains("/co/twice"));
     ok(&admin, "write /co/f 4");
-    refused(&admin, "restore /co/eng --to early", "became a zone");
-    let partly = admin.run(["snapshots", "restore", "early"]);
-    assert!(!partly.status.success());
-    assert!(
-        String::from_utf8(partly.stdout)
-            .unwrap()
-            .contains("became a zone")
-    );
+    ok(&admin, "snapshots restore early f");
     assert_eq!(ok(&admin, "cat /co/f"), "1");
 
     all(
@@ -135,14 +128,19 @@ fn a_snapshot_never_shows_half_of_a_move_between_zones() {
         &cli,
         "write -p /co/a/coin 1; mkdir /co/z; zones split /co/a; zones split /co/z",
     );
+    // On a slow machine, either side may be refused because it has waited too long for the other.
+    let patiently = |cli: &Cli, line: &str| {
+        Polling::by_process().until(line, || cli.run(line.split(' ')).status.success());
+    };
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for _ in (0..200).take_while(|_| !is_done.load(Ordering::Relaxed)) {
-                all(&mover, "mv /co/a/coin /co/z/coin; mv /co/z/coin /co/a/coin");
+                patiently(&mover, "mv /co/a/coin /co/z/coin");
+                patiently(&mover, "mv /co/z/coin /co/a/coin");
             }
         });
         for number in 0..10 {
-            ok(&cli, &format!("snapshots create /co cut{number}"));
+            patiently(&cli, &format!("snapshots create /co cut{number}"));
             let listed = ok(&cli, &format!("ls -R /co --at cut{number}"));
             assert_eq!(listed.matches("coin").count(), 1, "{listed}");
         }

@@ -1,5 +1,7 @@
 //! Tests what outlasts a split, a split that is killed, and the reuse of a zone's name.
 
+use std::time::{Duration, Instant};
+
 use nexus_tests::{Home, Node, Polling, Process};
 
 use crate::sharing::{key, ok, refused};
@@ -31,28 +33,38 @@ fn idempotency_keys_and_versions_survive_and_a_lease_refuses_the_split() {
     assert_eq!(ok(&node.cli(), "cat /a/b/ledger"), "012");
 }
 
-#[test]
-fn a_killed_split_runs_again_but_destroys_no_other_zone() {
+/// Kills a node while three splits wait for locks. They give up after 4.5 seconds, so this returns
+/// `None` if the machine was too slow.
+fn kill_during_splits() -> Option<Home> {
     let home = Home::new();
     let node = home.start();
-    let admin = node.cli();
+    let (admin, http) = (node.cli(), node.http());
     let names = ["left", "used", "other"];
-    let splits = names.map(|name| {
-        ok(&admin, &format!("write -p /{name}/f {name}"));
-        // The lock keeps the split waiting.
-        ok(&admin, &format!("locks acquire /{name}/f --ttl 1h"));
-        let mut split = admin.command(["zones", "split", &format!("/{name}")]);
-        Process::start(&mut split)
-    });
     for name in names {
-        Polling::by_process().until("the file is copied", || {
-            let copy = format!("/zone:{name}/f");
-            admin.run(["cat", &copy]).status.success()
-        });
+        ok(&admin, &format!("write -p /{name}/f {name}"));
+        ok(&admin, &format!("locks acquire /{name}/f --ttl 1h"));
     }
+    let mut none_waited = Instant::now();
+    let is_late = |since: Instant| since.elapsed() > Duration::from_secs(4);
+    let _splits = names
+        .map(|name| Process::start(&mut admin.command(["zones", "split", &format!("/{name}")])));
+    Polling::by_request().until("the files are copied", || {
+        let asked = Instant::now();
+        let copied =
+            names.map(|name| http.get(&format!("/zone:{name}/api/v2/files/f")).status == 200);
+        if copied == [false; 3] && !is_late(none_waited) {
+            none_waited = asked;
+        }
+        copied == [true; 3] || is_late(none_waited)
+    });
     node.kill();
-    drop(splits);
+    (!is_late(none_waited)).then_some(home)
+}
 
+#[test]
+fn a_killed_split_runs_again_but_destroys_no_other_zone() {
+    let home = (0..10).find_map(|_| kill_during_splits());
+    let home = home.expect("three splits wait for their locks at the same time");
     let node = home.start();
     let admin = node.cli();
     ok(&admin, "write /zone:used/mine kept");

@@ -141,7 +141,8 @@ fn webhooks(it: &Place<'_>) -> Tried {
     let receiver = Receiver::start();
     it.run(&format!("webhooks add tell {} --path TOP", receiver.url))?;
     it.run("write FILE news")?;
-    assert!(receiver.next().1.contains("/team/top/in/a"));
+    // The lease of an earlier task may end first.
+    while !receiver.next().1.contains("/team/top/in/a") {}
     it.run("webhooks remove tell").map(drop)
 }
 

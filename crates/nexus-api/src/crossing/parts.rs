@@ -58,8 +58,8 @@ pub struct Parts<'a> {
     pub patterns: &'a [String],
     /// The state in which the paths are resolved.
     pub at: At,
-    /// Whether a change may be acknowledged before it is durable.
-    pub is_relaxed: bool,
+    /// The durability of a change.
+    pub durability: Option<&'a mut Durability>,
 }
 
 impl<'a> Parts<'a> {
@@ -137,8 +137,8 @@ impl<'a> Parts<'a> {
     }
 
     /// Notes the durability of a change.
-    pub fn durability(mut self, durability: &mut Durability) -> Self {
-        self.is_relaxed = *durability == Durability::Relaxed;
+    pub fn durability(mut self, durability: &'a mut Durability) -> Self {
+        self.durability = Some(durability);
         self
     }
 

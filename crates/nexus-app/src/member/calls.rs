@@ -413,8 +413,8 @@ impl MemberZones {
         )
     }
 
-    /// Sends the audit trail of a released zone to its next leader.
-    pub(super) async fn pass_refusals(self: Arc<Self>, name: String, trail: Result<Vec<Refusal>>) {
+    /// Sends a zone's leader the audit trail of a released zone, or the refusals of a relayed request.
+    pub async fn pass_refusals(self: Arc<Self>, name: String, trail: Result<Vec<Refusal>>) {
         let passed = match trail {
             Ok(all) if all.is_empty() => return,
             Ok(all) => {

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_placement::{Assignment, Member, NodeId};
+use nexus_service_api::Principal;
 use tokio::io::DuplexStream;
 
 /// The driver that shares zones between nodes: Raft, or a database. Zones are named by id. The
@@ -85,4 +86,9 @@ pub trait Link: Send + Sync + 'static {
 
     /// Opens a trusted gRPC connection, whose calls are routed to the leaders of their zones.
     fn connect(self: Arc<Self>) -> DuplexStream;
+
+    /// Returns the holder of a key of the root zone, if this member's replica is current and accepts it.
+    async fn authenticate_in_replica(&self, _secret: &str) -> Option<Principal> {
+        None
+    }
 }

@@ -1,4 +1,5 @@
-//! Authenticates keys of the root zone for requests in other zones, by asking the root zone's leader.
+//! Authenticates keys of the root zone for requests in other zones, in this member's replica or else by
+//! asking the root zone's leader.
 //!
 //! Each request uses an answer that was asked for after it arrived, so a revoked key starts no
 //! request. Concurrent requests with one key share a question. While a watch or another long request
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_api::ROOT_ZONE;
+use nexus_federation::SentPrincipal;
 use nexus_kernel::{Kind, Result};
 use nexus_service_api::Principal;
 use tokio::sync::Mutex;
@@ -58,10 +60,20 @@ impl MemberZones {
         }
     }
 
+    async fn look_up(self: &Arc<Self>, secret: &str) -> Result<Principal> {
+        if let Some(link) = self.link.upgrade()
+            && let Some(who) = link.authenticate_in_replica(secret).await
+        {
+            // The copy has a revocation of its own, which outlives the replica.
+            return Ok(SentPrincipal::from(&who).into_principal());
+        }
+        Arc::clone(self).authenticate_in(ROOT_ZONE, secret).await
+    }
+
     /// Updates the answer, and ends the requests that rely on the previous one if it has changed.
     async fn ask_again(self: &Arc<Self>, secret: &str, answer: &mut Answer) -> Result<Principal> {
         let asked = Instant::now();
-        let now = match Arc::clone(self).authenticate_in(ROOT_ZONE, secret).await {
+        let now = match self.look_up(secret).await {
             Err(error) if error.kind() == Kind::Unavailable => return Err(error),
             now => now,
         };

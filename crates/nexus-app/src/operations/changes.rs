@@ -58,7 +58,7 @@ pub(super) fn serve(table: &mut Table) {
             .collect::<Result<_>>()?;
         let changes = call
             .files
-            .batch_part(steps, part.transfers, part.phase)
+            .batch_part_with_moves(steps, part.transfers, part.moves, part.phase)
             .await?;
         Ok(changes.map(|changes| BatchChanged {
             changes: changes.into_iter().map(Into::into).collect(),

@@ -70,7 +70,10 @@ fn serve_comparisons(table: &mut Table) {
         call.files.last_changes(&request.paths, at).await
     });
     table.serve(|call, request: DiffFiles| async move {
-        let (from, to) = (side(request.from)?, side(request.to)?);
+        let (from, to) = (
+            VersionAt::try_from(&request.from)?,
+            VersionAt::try_from(&request.to)?,
+        );
         let to_path = request.to_path.as_deref().unwrap_or(&request.path);
         let diff = call
             .files
@@ -101,13 +104,6 @@ fn serve_comparisons(table: &mut Table) {
             .await
             .map(Into::into)
     });
-}
-
-fn side(side: nexus_api::VersionAt) -> Result<VersionAt> {
-    Ok(match side {
-        nexus_api::VersionAt::Version(version) => VersionAt::Version(version),
-        nexus_api::VersionAt::At(at) => VersionAt::At(At::try_from(&at)?),
-    })
 }
 
 fn log_query(request: ReadLog) -> Result<LogQuery> {

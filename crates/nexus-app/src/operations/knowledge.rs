@@ -58,8 +58,11 @@ async fn build_context(call: Call, request: BuildContext) -> Result<BuiltContext
         .await
 }
 
-async fn forget_former(call: Call, path: String) -> Result<()> {
-    let scope = nexus_fs::EraseScope::History(path);
+async fn forget_former(call: Call, former: ForgetFormer) -> Result<()> {
+    let scope = match former {
+        ForgetFormer::Path(path) => nexus_fs::EraseScope::History(path),
+        ForgetFormer::Inode(ino) => nexus_fs::EraseScope::Files(vec![(ino, "/".to_owned())]),
+    };
     let erasure = call.files.erase_scope(&scope, false).await?;
     call.services()?.knowledge()?.erase(&erasure.erased).await
 }
@@ -152,7 +155,7 @@ pub(super) fn serve(table: &mut Table) {
         DecideSkill => skills::decide(asker, request);
     }
     table.serve(build_context);
-    table.handle(|call, ForgetFormer(path)| run_to_completion(forget_former(call, path)));
+    table.handle(|call, former: ForgetFormer| run_to_completion(forget_former(call, former)));
     serve! { table.handle, |knowledge, asker, request|
         GetMemory => knowledge?.memory(&asker.files, &request.path);
         CreateSkill => skills::create(&asker.files, request.front_matter, request.body, request.tier);

@@ -3,8 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use nexus_dispatch::crossing::is_inaccessible;
 use nexus_fs::{At, Session};
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Action, Context};
 use serde::{Deserialize, Serialize};
@@ -42,9 +43,7 @@ impl Relay {
     pub(super) async fn may_read(&self, files: &Session, path: &str) -> Result<bool> {
         match self.read(files, path, Wanted::Permission).await {
             Ok(_) => Ok(true),
-            Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => {
-                Ok(false)
-            }
+            Err(error) if is_inaccessible(&error) => Ok(false),
             Err(error) => Err(error),
         }
     }

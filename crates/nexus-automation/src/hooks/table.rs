@@ -131,7 +131,10 @@ impl Hook {
             };
             self.patterns.is_empty() || self.patterns.iter().any(fits)
         };
+        // The zone above removes a subzone's root, and calls its hooks itself.
+        let is_done_above = self.origin().is_some() && call.action == "delete" && call.path == "/";
         self.rule.when == when
+            && !is_done_above
             && self.rule.actions.iter().any(|action| action == call.action)
             && std::iter::once(&call.path).chain(&call.old_path).any(is_at)
     }

@@ -1,36 +1,50 @@
 //! Reads the feed of one mount.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use nexus_dispatch::requests::{Feed, Watch, WatchStart};
+use nexus_api::At;
+use nexus_dispatch::ZoneClient;
+use nexus_dispatch::crossing::promptly;
+use nexus_dispatch::requests::{Feed, Inspect, Watch, WatchStart};
 use nexus_fs::{Change, ChangeKind, FeedPosition, Record, Session};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
+use tokio::sync::broadcast::Receiver;
 
-use super::{Following, Mark, Mount, entry_of};
+use super::arrival::{self, Arrival};
+use super::scope::rebase;
+use super::{CLOCK_SKEW, Following, Mark, Mount, entry_of, mounts_in};
 use crate::context::{ZoneContext, encode};
 use crate::event::is_split;
 use crate::position::{Position, gap_before};
+use crate::tree::{Question, parsed};
 
+/// A feed that is quiet for this long is closed until its zone changes.
 const IDLE: Duration = Duration::from_secs(5);
+/// A zone that is restored from a backup may no longer know whom to wake.
+const SLEEP_MAX: Duration = Duration::from_secs(900);
 
 /// How far a mount's feed has been read.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Place {
     after: Position,
     /// The cursor in the directory that the change at `after` brought, unless all of it has been read.
     pub cursor: Option<String>,
+    /// The path at which the subscriber knows the mount.
+    pub(super) path: Option<String>,
+    pub(super) arrival: Arrival,
 }
 
 impl Place {
     pub(super) fn after(revision: u64) -> Self {
         Self {
             after: Position::after(revision),
-            cursor: None,
+            ..Self::default()
         }
     }
 }
@@ -38,6 +52,9 @@ impl Place {
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Reading {
     pub(super) of: Arc<Following>,
+    /// The zones on the way to the mount, outermost first.
+    pub(super) above: Vec<Mount>,
+    pub(super) is_asleep: Arc<AtomicBool>,
     pub mount: Mount,
     /// The owner's `Session`, in the owner's zone.
     pub files: Session,
@@ -48,6 +65,27 @@ pub(crate) struct Reading {
 impl Reading {
     pub(crate) fn context(&self) -> &ZoneContext {
         &self.of.context
+    }
+
+    /// Returns a client that acts as the owner, with the paths of the mounted directory.
+    pub(crate) fn zone(&self) -> Result<ZoneClient> {
+        let tree = self.context().client(&self.files)?;
+        Ok(tree.via(self.mount.via.clone()))
+    }
+
+    /// Asks the mounted zone, wherever its mount point is now.
+    pub(crate) async fn ask(&self, question: Question) -> Result<Value> {
+        let request = Inspect {
+            path: "/".to_owned(),
+            at: At::latest(),
+            question: json!(question),
+        };
+        Ok(promptly(self.zone()?.call(request)).await?.0)
+    }
+
+    /// See [`MountFeeds::note_arrival`](super::MountFeeds::note_arrival).
+    pub(crate) fn note_arrival(&self, directory: &str) {
+        self.of.arrived.lock().insert(directory.to_owned());
     }
 
     /// Returns whether a change was passed on before the feed was opened.
@@ -66,7 +104,18 @@ impl Reading {
         events: Vec<Value>,
     ) -> Result<()> {
         let after = FeedPosition::within(record.revision, change.sequence).into();
-        self.advance(Place { after, cursor }, events).await
+        let place = Place {
+            after,
+            cursor,
+            ..self.place.clone()
+        };
+        self.advance(place, events).await
+    }
+
+    async fn skip_to(&mut self, revision: u64) -> Result<()> {
+        let mut place = self.place.clone();
+        (place.after, place.cursor) = (Position::after(revision), None);
+        self.advance(place, Vec::new()).await
     }
 
     async fn advance(&mut self, place: Place, events: Vec<Value>) -> Result<()> {
@@ -82,54 +131,131 @@ impl Reading {
     async fn open(&self, after: Revision) -> Result<Box<dyn Feed>> {
         let mut watch = Watch::default();
         (watch.query.start, watch.query.durable) = (WatchStart::from(after), true);
-        let zone = self
-            .context()
-            .client(&self.files)?
-            .via(self.mount.via.clone());
-        zone.call(watch).await
+        self.zone()?.call(watch).await
     }
 
-    /// Reads until the feed fails, as it also does when the mount is moved.
-    pub(super) async fn read(&mut self) -> Result<()> {
+    async fn resume(&mut self) -> Result<Box<dyn Feed>> {
         // A commit is read whole, because its later changes decide what the earlier ones mean.
         let after = FeedPosition::from(self.place.after).whole_until();
-        let mut feed = match self.open(after).await {
-            Ok(feed) => feed,
-            Err(error) => {
-                let (oldest, gap) = gap_before(error)?;
-                *self.of.gap.lock() = Some(format!("in {}, {gap}", self.mount.path));
-                self.advance(Place::after(oldest.0), Vec::new()).await?;
-                self.open(oldest).await?
-            }
+        let (oldest, gap) = match self.open(after).await {
+            Ok(feed) => return Ok(feed),
+            Err(error) => gap_before(error)?,
         };
+        *self.of.gap.lock() = Some(format!("in {}, {gap}", self.mount.path));
+        self.skip_to(oldest.0).await?;
+        self.open(oldest).await
+    }
+
+    /// Reads until the feed fails, or the mount is moved.
+    pub(super) async fn read(&mut self) -> Result<()> {
+        self.pass_on_arrival().await?;
+        loop {
+            // Opened first, because a feed notices only the moves after that.
+            let feed = self.resume().await?;
+            if self.has_moved().await? {
+                return Ok(());
+            }
+            let (zone, mut calls) = self.read_until_quiet(feed).await?;
+            self.is_asleep.store(true, Relaxed);
+            let woken = async { while calls.recv().await.is_ok_and(|from| from != zone) {} };
+            _ = tokio::time::timeout(SLEEP_MAX, woken).await;
+            self.is_asleep.store(false, Relaxed);
+        }
+    }
+
+    async fn has_moved(&self) -> Result<bool> {
+        let tree = self.context().client(&self.files)?;
+        for (depth, zone) in self.above.iter().enumerate() {
+            let next = self.above.get(depth + 1).unwrap_or(&self.mount);
+            let inside = mounts_in(tree.clone().via(zone.via.clone())).await?;
+            let found = inside
+                .iter()
+                .find(|(it, _)| it.via.last() == next.via.last());
+            if found.is_none_or(|(it, _)| zone.outer(&it.path) != next.path) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the name of the mounted zone once it has promised to wake this one, and the calls to wait for.
+    async fn read_until_quiet(
+        &mut self,
+        mut feed: Box<dyn Feed>,
+    ) -> Result<(String, Receiver<String>)> {
         let of = Arc::clone(&self.of);
         loop {
-            let records = match feed.next_within(IDLE).await? {
-                Some(batch) => batch.into_records(),
-                None => Vec::new(),
-            };
-            for mut record in records {
-                self.rewrite(&mut record);
-                if !is_split(&record) {
-                    of.subscriber.read(self, &record).await?;
+            let batch = feed.next_within(IDLE).await?;
+            let after = feed.position().whole_until().0;
+            if let Some(batch) = batch {
+                for mut record in batch.into_records() {
+                    if self.rewrite(&mut record) && !is_split(&record) {
+                        of.subscriber.read(self, &record).await?;
+                    }
+                }
+            } else if let Some(waking) = of.context.means.waking.get() {
+                let (calls, follower) = (waking.calls.subscribe(), of.context.name.clone());
+                let answer = self.ask(Question::Wake { follower, after }).await;
+                if let Ok(Some((zone, reached))) = answer.and_then(parsed::<Option<(String, u64)>>)
+                {
+                    if Position::after(reached) != self.place.after {
+                        self.skip_to(reached).await?;
+                    }
+                    return Ok((zone, calls));
                 }
             }
-            let reached = Place::after(feed.position().whole_until().0);
-            if reached.after.is_far_from(self.place.after) {
-                self.advance(reached, Vec::new()).await?;
+            if Position::after(after).is_far_from(self.place.after) {
+                self.skip_to(after).await?;
             }
         }
     }
 
-    fn rewrite(&self, record: &mut Record) {
-        for change in &mut record.changes {
-            if matches!(change.kind, ChangeKind::DirCreate | ChangeKind::DirRename) {
-                self.of.may_have_changed.store(true, Relaxed);
+    /// If the mount has come to its path with a move or a restore, passes on the files that it had then.
+    async fn pass_on_arrival(&mut self) -> Result<()> {
+        let Some(since) = self.place.arrival.look_since else {
+            return Ok(());
+        };
+        let (tree, mut place) = (self.context().client(&self.files)?, self.place.clone());
+        let found = arrival::find(&tree, &self.above, &self.mount, since).await?;
+        if let Some((record, change)) = found {
+            let skew = if change.kind == ChangeKind::DirCreate {
+                CLOCK_SKEW
+            } else {
+                0
+            };
+            let mut is_new = record.time.0 - skew != place.arrival.time;
+            if is_new {
+                place.arrival.time = record.time.0 - skew;
+                place.arrival.from = change.old_path.clone().or(place.path.clone());
+                place.arrival.cursor = None;
             }
-            let paths = change.old_path.iter_mut().chain([&mut change.path]);
-            for path in paths.filter(|path| path.starts_with('/')) {
-                *path = self.mount.outer(path);
+            while std::mem::take(&mut is_new) || place.arrival.cursor.is_some() {
+                let cursor = place.arrival.cursor.take();
+                let page = self.of.subscriber.arrived(self, &record, &change, cursor);
+                let (events, next) = page.await?;
+                place.arrival.cursor = next;
+                self.advance(place.clone(), events).await?;
             }
+        }
+        (place.path, place.arrival.look_since) = (Some(self.mount.path.clone()), None);
+        self.advance(place, Vec::new()).await
+    }
+
+    /// Gives a commit the paths that it had in the owner's zone. Returns whether it had any.
+    fn rewrite(&self, record: &mut Record) -> bool {
+        let mut kinds = record.changes.iter().map(|change| change.kind);
+        if kinds.any(|kind| kind == ChangeKind::DirCreate || kind.is_of_a_tree()) {
+            self.of.may_have_changed.store(true, Relaxed);
+        }
+        let top = self.path_at(record);
+        top.inspect(|top| rebase(record, top)).is_some()
+    }
+
+    /// Returns the path that the mount had when its zone made a commit.
+    pub(crate) fn path_at(&self, record: &Record) -> Option<&str> {
+        match record.time.0 > self.place.arrival.time {
+            true => Some(&self.mount.path),
+            false => self.place.arrival.from.as_deref(),
         }
     }
 }

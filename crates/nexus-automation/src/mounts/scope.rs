@@ -1,17 +1,20 @@
 //! Finds the mounts that some patterns reach.
 
+use std::collections::HashSet;
+
+use futures::FutureExt;
 use futures::future::join_all;
 use nexus_api::path::{is_within, join};
 use nexus_api::quoting::literal_glob;
 use nexus_api::{ListMounts, MountFilter, ZoneMount, ask};
 use nexus_dispatch::ZoneClient;
-use nexus_fs::{Change, PathPattern, Session};
-use nexus_kernel::{Error, Kind, Result};
+use nexus_dispatch::crossing::{is_inaccessible, promptly};
+use nexus_fs::{Change, PathPattern, Record, Session};
+use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::guest::PEER;
 
 use crate::context::ZoneContext;
-use crate::tree::promptly;
 
 /// The paths that a webhook, an exporter or a workflow watches.
 #[derive(Clone)]
@@ -21,7 +24,7 @@ pub(crate) struct Scope {
     borders: Option<Vec<String>>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct Mount {
     pub path: String,
     /// The inodes of the mount points that lead to it, which a move does not change.
@@ -45,6 +48,13 @@ pub(crate) struct Survey {
 }
 
 impl Mount {
+    pub(super) fn own_zone() -> Self {
+        Self {
+            path: "/".to_owned(),
+            via: Vec::new(),
+        }
+    }
+
     pub(crate) fn id(&self) -> String {
         let inodes: Vec<_> = self.via.iter().map(u64::to_string).collect();
         inodes.join("-")
@@ -52,9 +62,23 @@ impl Mount {
 
     /// Converts a path in the mounted directory to the caller's.
     pub(crate) fn outer(&self, path: &str) -> String {
-        match path.trim_start_matches('/') {
-            "" => self.path.clone(),
-            rest => join(&self.path, rest),
+        outer(&self.path, path)
+    }
+}
+
+fn outer(top: &str, path: &str) -> String {
+    match path.trim_start_matches('/') {
+        "" => top.to_owned(),
+        rest => join(top, rest),
+    }
+}
+
+/// Converts the paths of a commit in the directory that is mounted at `top` to the caller's.
+pub(super) fn rebase(record: &mut Record, top: &str) {
+    for change in &mut record.changes {
+        let paths = change.old_path.iter_mut().chain([&mut change.path]);
+        for path in paths.filter(|path| path.starts_with('/')) {
+            *path = outer(top, path);
         }
     }
 }
@@ -130,27 +154,34 @@ impl Scope {
     }
 
     pub(crate) async fn survey(&self, tree: &ZoneClient) -> Survey {
+        self.survey_except(tree, &HashSet::new()).await
+    }
+
+    /// Does not enter the mounts with these ids, which are known to contain no others.
+    pub(super) async fn survey_except(
+        &self,
+        tree: &ZoneClient,
+        asleep: &HashSet<String>,
+    ) -> Survey {
         let (mut survey, mut closed) = (Survey::default(), Vec::new());
-        let mut level = vec![Mount {
-            path: "/".to_owned(),
-            via: Vec::new(),
-        }];
+        let mut level = vec![Mount::own_zone()];
         while !level.is_empty() {
             let mut asked = Vec::new();
             for zone in &level {
-                asked.push(promptly(Box::pin(mounts_in(
-                    tree.clone().via(zone.via.clone()),
-                ))));
+                asked.push(promptly(
+                    mounts_in(tree.clone().via(zone.via.clone())).boxed(),
+                ));
             }
             let (answers, known) = (join_all(asked).await, survey.followed.len());
             for (zone, answer) in level.iter().zip(answers) {
                 match answer {
                     Ok(inside) => self.sort(zone, inside, &mut survey),
-                    Err(why) if is_closed(&why) => closed.push(zone.id()),
+                    Err(why) if is_inaccessible(&why) => closed.push(zone.id()),
                     Err(why) => survey.problem = Some(why.with("mount", &zone.path)),
                 }
             }
             level = survey.followed[known..].to_vec();
+            level.retain(|it| !asleep.contains(&it.id()));
         }
         survey.followed.retain(|it| !closed.contains(&it.id()));
         survey
@@ -180,13 +211,8 @@ impl Scope {
     }
 }
 
-/// Returns whether the caller has no access to a mount, as opposed to the mount being down.
-pub(crate) fn is_closed(error: &Error) -> bool {
-    matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound)
-}
-
 /// Returns the mounts of one zone, each with whether it is a subzone.
-async fn mounts_in(zone: ZoneClient) -> Result<Vec<(ZoneMount, bool)>> {
+pub(crate) async fn mounts_in(zone: ZoneClient) -> Result<Vec<(ZoneMount, bool)>> {
     let mut request = ask!(ListMounts {
         path: Some("/".to_owned()),
         unchecked: true

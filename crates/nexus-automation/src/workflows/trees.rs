@@ -4,7 +4,7 @@
 use nexus_api::path::{below, is_within, join};
 use nexus_api::{ListDirectory, ask, run_forks};
 use nexus_fs::{At, Change, ChangeKind, FileKind, ListOptions, Record, Session, Stat};
-use nexus_kernel::{Kind, Result};
+use nexus_kernel::{Kind, Result, Revision};
 
 use super::definition::Definition;
 use crate::mounts::Reading;
@@ -77,22 +77,24 @@ pub(super) async fn page(
     Ok((changes, page.next))
 }
 
-/// Like [`page`], for a directory in a mounted zone, which lists only what the owner may see.
+/// Like [`page`], for a directory in a mounted zone, which lists only what the owner may see. `inside`
+/// and `revision` are that zone's.
 pub(super) async fn mounted_page(
     reading: &Reading,
     workflow: &Definition,
-    record: &Record,
-    tree: &Change,
+    (record, tree): (&Record, &Change),
+    (inside, revision): (&str, Revision),
+    cursor: Option<String>,
 ) -> Result<(Vec<Change>, Option<String>)> {
     let request = ask!(ListDirectory {
-        path: tree.path.clone(),
-        at: At::Revision(record.revision).to_string().into(),
+        path: inside.to_owned(),
+        at: At::Revision(revision).to_string().into(),
         recursive: true,
         details: true,
         limit: Some(PAGE),
-        cursor: reading.place.cursor.clone(),
+        cursor,
     });
-    let (zone, mut changes) = (reading.context().client(&reading.files)?, Vec::new());
+    let (zone, mut changes) = (reading.zone()?, Vec::new());
     let page = match zone.call(request).await {
         Err(why) if why.kind() == Kind::LimitExceeded => return Err(why),
         page => if_readable(page)?,
@@ -103,9 +105,10 @@ pub(super) async fn mounted_page(
     };
     for entry in page.entries {
         if let Some(stat) = entry.stat.filter(|it| !it.is_dir())
-            && is_watched(workflow, tree, &entry.path)
+            && let Some(path) = below(&entry.path, inside).map(|rest| join(&tree.path, rest))
+            && is_watched(workflow, tree, &path)
         {
-            changes.push(of_file(tree, kind, entry.path, &Stat::try_from(stat)?));
+            changes.push(of_file(tree, kind, path, &Stat::try_from(stat)?));
         }
     }
     Ok((changes, page.next))

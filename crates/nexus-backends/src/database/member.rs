@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use nexus_app::member::{Condition, MemberZones, Replication};
 use nexus_app::{ClusterAdmin, ConsistencyCheck};
 use nexus_config::Config;
-use nexus_driver_sql::{self as driver, DatabaseMember, ZoneLease};
-use nexus_host::{Backend, Cluster, OpenStores, Term};
+use nexus_driver_sql::{self as driver, DatabaseMember, Following, ZoneLease};
+use nexus_host::{Backend, Cluster, OpenStores, Term, for_the_leader};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_placement::{Assignment, Member, NodeId};
 use nexus_server::Stream;
@@ -30,6 +31,8 @@ use crate::access::Joined;
 use crate::bucket::with_bucket;
 
 const ROOT: &str = "";
+/// The first byte of the rows in which a bucket indexes its blobs.
+const BUCKET_TAG: u8 = 0xff;
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// A former leader that keeps its lease for longer than this is disconnected from the database.
 const EVICT_AFTER: Duration = Duration::from_millis(1500);
@@ -126,11 +129,15 @@ impl Cluster for OnDatabase {
         }
     }
 
+    fn may_serve_reads(&self) -> bool {
+        self.leader().is_some_and(|leader| leader != self.id())
+    }
+
     fn check_ready(&self) -> Result<Revision> {
         match (self.database.is_connected(), self.database.leader()) {
             (false, _) => Err(Error::unavailable("this node cannot reach its database")),
             (true, None) => Err(Error::unavailable("no node leads the root zone yet")),
-            // Only its leader has the root zone open.
+            // This node has no replica that could be behind.
             (true, Some(_)) => Ok(Revision::ZERO),
         }
     }
@@ -254,6 +261,19 @@ impl Backend for OnDatabase {
         Ok(OpenStores::new(metastore, objects, Some(barrier)))
     }
 
+    async fn follow(&self, id: &str) -> Result<(OpenStores, BoxFuture<'static, ()>)> {
+        if id != ROOT || !self.may_serve_reads() {
+            return Err(for_the_leader());
+        }
+        let is_content = |tag| tag == BUCKET_TAG || nexus_fs::is_content_tag(tag);
+        let following = self.database.follow_root(is_content).await?;
+        let ((metastore, objects), ended) = (following.stores(), following.ended());
+        let barrier = Arc::new(FollowerBarrier(following));
+        let mut open = OpenStores::new(metastore, objects, Some(barrier));
+        open.is_read_only = true;
+        Ok((open, Box::pin(ended.cancelled_owned())))
+    }
+
     async fn release(&self, zone: &ListedZone) {
         self.database.release(&zone.id).await;
         self.folders.close(&zone.id).await;
@@ -262,6 +282,20 @@ impl Backend for OnDatabase {
     async fn erase(&self, zone: &ListedZone, _: bool) -> Result<()> {
         self.release(zone).await;
         self.database.erase(&zone.id).await
+    }
+}
+
+struct FollowerBarrier(Following);
+
+#[async_trait]
+impl ConsistencyCheck for FollowerBarrier {
+    async fn pass(&self) -> Result<()> {
+        self.pass_since(Instant::now()).await
+    }
+
+    async fn pass_since(&self, then: Instant) -> Result<()> {
+        let confirmed = self.0.confirm_since(then).await;
+        confirmed.map_err(|_| for_the_leader())
     }
 }
 

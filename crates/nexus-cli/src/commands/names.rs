@@ -2,7 +2,7 @@
 //! `chmod`.
 
 use clap::Args;
-use nexus_api::ZONE_MOUNT;
+use nexus_api::{ONE_TREE, ZONE_MOUNT};
 use nexus_client::{
     At, Client, Kind, MkdirOptions, MoveOptions, RemoveOptions, Replace, Result, SetAttributes,
 };
@@ -67,7 +67,15 @@ impl Mv {
                 let named = remote(&self.to);
                 let resumes = between_zones::is_unfinished(&client, from, named.as_str()).await?;
                 let to = if resumes { named } else { to };
-                let moved = between_zones::move_path(&client, from, to.as_str(), options).await?;
+                let mut moved =
+                    between_zones::move_path(&client, from, to.as_str(), options).await?;
+                if error.fact(ONE_TREE).is_some() {
+                    let why = error.message().split(';').next().unwrap_or_default();
+                    moved.warnings.push(format!(
+                        "{from} was copied and removed, because {why}; you own the copy, and it has \
+                         none of the original's versions, roles or hard links"
+                    ));
+                }
                 (to, moved)
             }
             renamed => (to, renamed?),

@@ -5,7 +5,9 @@ mod last;
 pub(super) mod show;
 
 use clap::{ArgGroup, Args};
-use nexus_api::{GetUndoJob, ListLastChanges, ReadLog, Undo as UndoRequest, ask};
+use nexus_api::{
+    GetUndoJob, ListLastChanges, ListMounts, MountFilter, ReadLog, Undo as UndoRequest, ask,
+};
 use nexus_client::{Client, Error, Kind, OnConflict, Result, Revision};
 
 use crate::app::App;
@@ -197,7 +199,7 @@ pub(super) async fn check_supported(client: &Client, path: &str, option: &str) -
     }
 }
 
-/// Says so if the undone operation is one zone's part of a change across zones.
+/// Says so if the undone operation is one zone's part of a change across a border.
 async fn note_other_parts(client: &Client, undo: &UndoRequest) {
     let Some(revision) = undo.operation.or(undo.save) else {
         return;
@@ -218,10 +220,17 @@ async fn note_other_parts(client: &Client, undo: &UndoRequest) {
     if records
         .iter()
         .any(|it| it.revision.0 == revision && it.operation.as_deref() == Some("transaction"))
+        // Between subzones, the node undoes or names the other parts itself.
+        && (has_mounts(client, MountFilter::Borders).await || !has_mounts(client, MountFilter::Subzones).await)
     {
         note(
             "this is only one zone's part of a change across zones, so a moved file may be in both \
              zones or in neither until you undo every part; `nexus undo --last` takes one part at a time",
         );
     }
+}
+
+async fn has_mounts(client: &Client, only: MountFilter) -> bool {
+    let mounts = client.call(ask!(ListMounts { only })).await;
+    mounts.is_ok_and(|mounts| !mounts.is_empty())
 }

@@ -33,8 +33,13 @@ pub struct GetMemory {
 /// given scopes where it can exist.
 pub struct LocateMemory(pub String, pub Vec<MemoryScope>);
 
-/// Erases the history of the memory that had this path before its directory was split off.
-pub struct ForgetFormer(pub String);
+/// Erases what a split has left in this zone of another zone's memory.
+pub enum ForgetFormer {
+    /// The path that it had, if the other zone has none of that history.
+    Path(String),
+    /// Its inode.
+    Inode(u64),
+}
 
 /// Fails with `Unsupported` unless the node has a language model.
 pub struct CheckLanguageModel;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use nexus_api::crossing::Rewriter;
-use nexus_api::{GetSharing, Operation};
-use nexus_dispatch::requests::{Feed, Watch, WatchStart};
+use nexus_api::{Batch, GetSharing, Merge, Operation, Remove, Rename, Restore, Right, Undo};
+use nexus_dispatch::requests::{Feed, RemoveDirectory, Watch, WatchStart};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
-use nexus_fs::normalize;
+use nexus_fs::{Ino, normalize};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Guest;
@@ -41,7 +41,17 @@ impl Site {
         if !names::is_peer(&guest.from) {
             idempotency::unpack(&mut caller);
         }
+        let may_revive = may_revive(&request);
+        let is_change = request.row.right == Right::Change;
         let mut answer = self.enter(top.clone(), home, caller, request).await?;
+        if is_change && directory == Ino::ROOT.0 && may_revive != Some(true) {
+            self.check_not_removed()
+                .await
+                .map_err(Error::outcome_unknown)?;
+        }
+        if let Some(may_revive) = may_revive {
+            self.report_grants(may_revive).await;
+        }
         if let Some(feed) = answer.get_mut::<Box<dyn Feed>>() {
             let state = Arc::clone(&self.state);
             feeds::guard(feed, move || {
@@ -100,6 +110,17 @@ impl Site {
         rewrite(&mut answer, &(mapping as Arc<dyn Rewriter>))?;
         Ok(answer)
     }
+}
+
+/// Returns whether a request may bring removed files back, or `None` if it cannot remove any either.
+fn may_revive(request: &AnyRequest) -> Option<bool> {
+    let revives = request.get::<Undo>().is_some() || request.get::<Restore>().is_some();
+    let removes = request.get::<Remove>().is_some()
+        || request.get::<RemoveDirectory>().is_some()
+        || request.get::<Rename>().is_some()
+        || request.get::<Batch>().is_some()
+        || request.get::<Merge>().is_some();
+    (revives || removes).then_some(revives)
 }
 
 /// Refuses a stored cursor, whose position is a revision of the zone that stores it.

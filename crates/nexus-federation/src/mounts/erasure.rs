@@ -1,8 +1,9 @@
 //! What each zone does for an erasure that concerns several. The router of the caller's zone directs it.
 
 use nexus_api::EraseReport;
+use nexus_dispatch::requests::ForgetFormer;
 use nexus_dispatch::{AnyRequest, Caller};
-use nexus_fs::At;
+use nexus_fs::{At, EraseNotice};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -12,7 +13,7 @@ use serde_json::Value;
 
 use crate::records::{MountRecord, ReferenceKind};
 use crate::site::Site;
-use crate::transport::calls::encode;
+use crate::transport::calls::{Call, encode};
 use crate::transport::messages::EraseCall;
 use crate::transport::sent::{Proto, SentContext};
 
@@ -22,8 +23,12 @@ pub(crate) struct Neighbours {
     pub top: String,
     /// The mounts below it, each with its path.
     pub mounts: Vec<(String, MountRecord)>,
+    /// The subzones that were removed from it, likewise.
+    pub removed: Vec<(String, MountRecord)>,
     /// The zones that mount a part of this one.
     pub holders: Vec<String>,
+    /// A time after the last split that an earlier release made here, or 0.
+    pub renumbered_until: i64,
 }
 
 impl Site {
@@ -52,6 +57,10 @@ impl Site {
             EraseCall::Survey(reference) => self.neighbours(&who.0, reference).await.map(encode),
             EraseCall::Plan(scope, kept) => files.plan_erasure(&scope, &kept).await.map(encode),
             EraseCall::FindOrigins(traces) => files.find_origins(&traces).await.map(encode),
+            EraseCall::Forget(notice, is_from_parent) => self
+                .forget_earlier(notice, is_from_parent)
+                .await
+                .map(encode),
             EraseCall::Erase(part) => {
                 let caller = Caller::new(who.0);
                 let answer = self.own.dispatch(&caller, AnyRequest::new(part)).await?;
@@ -74,10 +83,69 @@ impl Site {
             let mount = self.state.mount(point.ino.0)?;
             Some((point.path, MountRecord::clone(&mount)))
         });
+        let mut removed = Vec::new();
+        for point in self.removed_points(who).await? {
+            if nexus_api::path::is_within(&point.path, &top) {
+                removed.push((point.path, MountRecord::clone(&point.mount)));
+            }
+        }
+        let (files, mut renumbered_until) = (self.state.files(&Context::system()), 0);
+        for mount in self.state.mounts.all().values() {
+            if mount.split.is_some_and(|it| it.copied_until == 0) {
+                renumbered_until =
+                    renumbered_until.max(match self.state.path_of(mount.ino).await? {
+                        Some(path) => files.lstat(&path, At::Latest).await?.changed.0,
+                        None => i64::MAX,
+                    });
+            }
+        }
         Ok(Neighbours {
+            renumbered_until,
             top,
+            removed,
             mounts: mounts.collect(),
             holders: self.holders(),
         })
+    }
+}
+
+#[compile_once]
+impl Site {
+    /// Tells the zones that share history with this one which files were forgotten here.
+    pub(crate) async fn send_erase_notices(&self) -> Result<()> {
+        let (state, mut outcome) = (&self.state, Ok(()));
+        let files = state.files(&Context::system());
+        for (notice, tops) in files.erase_notices().await? {
+            let mut subzones = state.subzones();
+            subzones.retain(|it| it.split.is_some_and(|split| tops.contains(&split.former)));
+            let mut zones = Vec::from_iter(state.parent().map(|it| (it.zone, false)));
+            zones.extend(subzones.iter().filter_map(|it| Some((it.label()?, true))));
+            let mut sent = Ok(());
+            for (zone, is_from_parent) in zones {
+                let call = Box::new(EraseCall::Forget(notice, is_from_parent));
+                let call = Call::Erase(SentContext(Context::system()), call);
+                sent = sent.and(self.call::<()>(&zone, call).await);
+            }
+            match sent {
+                Ok(()) => files.set_erase_notice(notice, false).await?,
+                failed => outcome = failed,
+            }
+        }
+        outcome
+    }
+
+    async fn forget_earlier(&self, notice: EraseNotice, is_from_parent: bool) -> Result<()> {
+        let (system, files) = (
+            Caller::new(Context::system()),
+            self.state.files(&Context::system()),
+        );
+        let was_judged = files.earlier_contents(notice.ino, notice.created).await?;
+        if was_judged.is_some_and(|it| it || is_from_parent || !notice.is_bounded) {
+            files.set_erase_notice(notice, true).await?;
+            let erase = AnyRequest::new(ForgetFormer::Inode(notice.ino));
+            self.own.dispatch(&system, erase).await?;
+            self.send_erase_notices().await?;
+        }
+        Ok(())
     }
 }

@@ -242,7 +242,7 @@ impl Site {
         Ok(report)
     }
 
-    async fn merge_here(&self, who: &Context, request: &Merge) -> Result<MergeReport> {
+    pub(crate) async fn merge_here(&self, who: &Context, request: &Merge) -> Result<MergeReport> {
         let options = MergeOptions {
             into: request.into.clone(),
             strategy: request.strategy,

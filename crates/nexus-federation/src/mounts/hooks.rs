@@ -1,4 +1,4 @@
-//! Carries the messages between the hooks of a zone and those of its subzones.
+//! Carries the messages between the hooks and other automation of a zone and of those that it mounts.
 
 use nexus_api::Right;
 use nexus_kernel::Result;
@@ -65,6 +65,16 @@ impl Site {
         self.call(&zone, Call::Hook(Box::new(message))).await
     }
 
+    /// Tells the automation of a zone that this one has changed. Returns whether any was asleep.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if that zone cannot be reached.
+    pub async fn wake_automation_of(&self, follower: &str) -> Result<bool> {
+        let call = Call::Wake(self.state.name.clone());
+        Ok(self.try_call::<bool>(follower, call).await? == Some(true))
+    }
+
     pub(crate) async fn answer_hook_message(&self, message: HookMessage) -> Result<Value> {
         self.state.check_not_shared()?;
         let sender = if let Some((home, claim)) = message.parent {
@@ -75,7 +85,7 @@ impl Site {
         } else {
             let mount = self.state.mount_with(&message.reference);
             let mount = mount.filter(|it| it.is_subzone()).ok_or_else(mount_ended)?;
-            let way = self.state.zone.places().way_to(mount.ino).await?;
+            let way = self.state.last_way_to(mount.ino).await?;
             let (zone, (path, _)) = mount.label().zip(way).ok_or_else(mount_ended)?;
             HookSender::Subzone { zone, path }
         };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::{FutureExt, StreamExt, stream};
+use nexus_dispatch::crossing::promptly;
 use nexus_fs::Ino;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -18,13 +19,13 @@ use serde_json::Value;
 
 use crate::mounts::mapping::rebase;
 use crate::mounts::names;
-use crate::mounts::rules::{Inherited, Parent, ROW, Rules, Stamp, Subzone, Version, promptly};
+use crate::mounts::router::merging::ZONES_AT_ONCE;
+use crate::mounts::rules::{Inherited, Parent, ROW, Rules, Stamp, Subzone, Version};
 use crate::records::MountRecord;
 use crate::site::{InheritableRules, Site};
 use crate::state::Federation;
 use crate::transport::calls::Call;
 
-const ZONES_AT_ONCE: usize = 16;
 impl Federation {
     /// Returns the zone whose rules this one follows, if it is a subzone.
     #[must_use]
@@ -33,7 +34,7 @@ impl Federation {
         self.references.get(&parent.reference).map(|_| parent)
     }
 
-    /// Returns the mounts of this zone's own subzones.
+    /// Returns the mounts of this zone's own subzones, including the [removed](super::removal) ones.
     pub(crate) fn subzones(&self) -> Vec<Arc<MountRecord>> {
         let mounts = self.mounts.all();
         let subzones = mounts.values().filter(|it| it.is_subzone() && !it.is_ended);
@@ -68,9 +69,7 @@ impl Site {
         let state = &self.state;
         let revision = state.files(&Context::system()).revision().await?.0;
         let (path, chain) = state
-            .zone
-            .places()
-            .way_to(mount.ino)
+            .last_way_to(mount.ino)
             .await?
             .ok_or_else(mount_ended)?;
         let roles = state
@@ -145,6 +144,51 @@ impl Site {
         Ok(version)
     }
 
+    /// On a follower, ensures that the leader has handed down the rules that only it knows. One call is
+    /// enough for them, because a change of hooks or quotas reopens the follower's copy of the zone.
+    pub(crate) async fn confirm_handed_down(&self, mount: &MountRecord) -> Result<()> {
+        let revision = Some(self.hand_down(mount).await?.revision);
+        promptly(async {
+            let mut confirmed = mount.handed_down.confirmed.lock().await;
+            if *confirmed != revision {
+                let (mount, again) = (mount.ino, false);
+                self.call::<()>(&self.state.name, Call::HandDown { mount, again })
+                    .await?;
+                *confirmed = revision;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Answers [`Call::HandDown`].
+    pub(crate) async fn hand_down_for_follower(&self, mount: u64, again: bool) -> Result<()> {
+        let mount = self
+            .state
+            .mount(mount)
+            .filter(|it| it.is_subzone())
+            .ok_or_else(mount_ended)?;
+        if again {
+            mount.handed_down.forget().await;
+        }
+        // The follower may have seen the commit of a rule whose request has not noted it yet.
+        mount.handed_down.checked.lock().take();
+        self.hand_down(&mount).await.map(drop)
+    }
+
+    /// Has the rules sent again to a subzone that has turned out to lack them.
+    pub(crate) async fn forget_handed_down(&self, mount: &MountRecord) {
+        mount.handed_down.forget().await;
+        if self.state.is_relaying() {
+            let (mount, again) = (mount.ino, true);
+            // After a failure, the subzone refuses the next request too, which repeats this.
+            drop(
+                self.call::<()>(&self.state.name, Call::HandDown { mount, again })
+                    .await,
+            );
+        }
+    }
+
     /// Hands the rules down to the subzones that lack them. One that is out of reach gets them
     /// before the next request crosses, or from a later sweep.
     pub(crate) async fn hand_down_to_all(&self) {
@@ -204,7 +248,7 @@ impl Site {
         }
         drop(turn);
         self.hand_down_to_all().await;
-        state.shares.grants_below_root()
+        self.grants_for_parent().await
     }
 
     async fn replace_rules(&self, mut old_roles: Vec<String>, new: Inherited) -> Result<()> {

@@ -357,6 +357,8 @@ impl Site {
     pub(crate) async fn attach(&self, who: Context, mut reference: Reference) -> Result<()> {
         let (who, id) = (self.as_root_administrator(&who), reference.id.clone());
         reference.created_by = who.principal.actor();
+        // A removed subzone that is mounted anew no longer belongs to its old place.
+        self.is_removed(true).await?;
         let references = &self.state.references;
         // A repeated call keeps the revocation flag, which guests may already hold.
         let stored = || Ok(references.get(&id).map_or(reference, Arc::unwrap_or_clone));

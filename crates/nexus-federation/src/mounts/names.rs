@@ -88,6 +88,11 @@ pub(crate) fn of_actor(actor: &str, step: impl FnOnce(&str) -> String) -> String
     }
 }
 
+/// Returns an actor whose id is qualified as the zone `zone` writes it.
+pub(crate) fn actor_in(zone: &str, actor: &str) -> String {
+    of_actor(actor, |id| without(id, zone).unwrap_or(id).to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

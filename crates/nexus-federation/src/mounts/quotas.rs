@@ -9,6 +9,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::{FutureExt, StreamExt, stream};
 use nexus_api::Quota;
+use nexus_dispatch::crossing::promptly;
 use nexus_fs::Load;
 use nexus_fs::allowances::{Broker, Shortage};
 use nexus_kernel::{Error, Kind, Result};
@@ -19,7 +20,8 @@ use nexus_services::task::run_to_completion;
 use serde_json::Value;
 
 use crate::mounts::accounts::Account;
-use crate::mounts::rules::{Parent, Subzone, promptly};
+use crate::mounts::router::merging::ZONES_AT_ONCE;
+use crate::mounts::rules::{Parent, Subzone};
 use crate::records::MountRecord;
 use crate::site::{InheritableRules, Site, WeakSite};
 use crate::state::Federation;
@@ -28,7 +30,6 @@ use crate::transport::messages::QuotaCall;
 
 /// The name of the row with the limits above a subzone. Other rows are named by a mount's reference.
 const ABOVE: &str = "above";
-const ZONES_AT_ONCE: usize = 16;
 /// How often a zone tries to get room that other zones keep taking.
 const TRIES_MAX: usize = 32;
 
@@ -51,6 +52,7 @@ impl Federation {
     fn count_allowances(&self) {
         let subzones = self.subzones().into_iter();
         let accounts = subzones.filter_map(|it| self.accounts.rows.get(&it.reference));
+        let accounts = accounts.filter(|it| !it.chain.is_empty());
         let lent = Vec::from_iter(accounts.map(|it| (it.chain.clone(), it.allowance)));
         self.zone.allowances().count(&lent);
     }
@@ -99,7 +101,7 @@ impl InheritableRules for QuotaRules {
             .ok_or_else(mount_ended)?;
         let has_account = site.state.accounts.rows.get(&mount.reference).is_some();
         if has_account || site.state.zone.allowances().limits_at(&chain) != Quota::default() {
-            run_to_completion(async move { site.update_account(mount, chain).await }).await?;
+            run_to_completion(async move { site.update_account(mount).await }).await?;
         }
         Ok(Value::Null)
     }
@@ -158,8 +160,14 @@ impl Site {
         Ok(load)
     }
 
-    async fn update_account(&self, mount: Arc<MountRecord>, chain: Vec<u64>) -> Result<()> {
-        let state = &self.state;
+    /// Returns the directories whose quotas count a subzone. None counts a removed one.
+    async fn counted_in(&self, mount: &MountRecord) -> Result<Vec<u64>> {
+        let way = self.state.zone.places().way_to(mount.ino).await?;
+        Ok(way.unwrap_or_default().1)
+    }
+
+    async fn update_account(&self, mount: Arc<MountRecord>) -> Result<()> {
+        let (state, chain) = (&self.state, self.counted_in(&mount).await?);
         let _alone = state.accounts.changing.lock().await;
         let known = state.accounts.get(&mount.reference);
         let limits = state.zone.allowances().limits_at(&chain);
@@ -177,9 +185,7 @@ impl Site {
     /// Lowers the allowance of a subzone to what it holds. The caller holds the lock, and counts anew.
     async fn take_back(&self, mount: Arc<MountRecord>) -> Result<()> {
         let (state, name) = (&self.state, &mount.reference);
-        let Some((_, chain)) = state.zone.places().way_to(mount.ino).await? else {
-            return Ok(());
-        };
+        let chain = self.counted_in(&mount).await?;
         let limits = state.zone.allowances().limits_at(&chain);
         let mut account = Account {
             chain,

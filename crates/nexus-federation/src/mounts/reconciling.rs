@@ -43,6 +43,10 @@ impl Site {
         }
         self.release_removed_mounts().await;
         self.sweep_inheritance().await;
+        if let Err(error) = self.send_erase_notices().await {
+            tracing::warn!(%error, "another zone still has earlier versions of a forgotten file; will retry");
+        }
+        self.report_grants(true).await;
         if !self.state.has_reconciled.swap(true, Ordering::AcqRel) {
             let mut report = Reconciled::default();
             self.reconcile_references(&mut report).await;
@@ -76,6 +80,7 @@ impl Site {
             _ if self.state.is_in_progress(mount.ino) => false,
             _ if self.state.mount(mount.ino).is_none() => true,
             Some(_) => false,
+            None if mount.is_subzone() => self.state.last_way_to(mount.ino).await?.is_none(),
             None => self.state.path_of(mount.ino).await?.is_none(),
         })
     }
@@ -186,7 +191,10 @@ impl Site {
             self.reconcile_peers(&mut report).await;
         }
         self.reconcile_references(&mut report).await;
-        if self.state.name != ROOT_ZONE && self.state.references.all().is_empty() {
+        let is_unreferenced = self.state.references.all().is_empty();
+        if self.state.name != ROOT_ZONE
+            && (is_unreferenced || matches!(self.is_removed(false).await, Ok(true)))
+        {
             report.orphans.push(self.state.name.clone());
         }
         report
@@ -230,6 +238,8 @@ impl Site {
 
     /// Checks that nothing refers to this zone, and returns the references that it holds.
     pub(crate) async fn prepare_destroy(&self) -> Result<Vec<Held>> {
+        // If the parent does not answer, its reference stays, and is reported below.
+        drop(self.is_removed(true).await);
         self.reconcile_references(&mut Reconciled::default()).await;
         if let Some(reference) = self.state.references.all().values().next() {
             let holder = reference.holder.as_deref().unwrap_or("an invitation");

@@ -18,6 +18,7 @@ use crate::mounts::space::{Point, Space};
 use crate::transport::claim;
 
 mod buckets;
+mod comparing;
 mod copying;
 mod erasing;
 mod forking;
@@ -30,16 +31,21 @@ mod limits;
 mod links;
 mod listing;
 mod memories;
-mod merging;
+pub(crate) mod merging;
+mod moved;
 mod recalling;
+mod relaying;
 mod removing;
 mod restoring;
 mod reviewing;
+mod reviving;
 mod roles;
 mod searching;
 mod skills;
 mod snapshots;
 mod sql;
+mod storage;
+mod symlinks;
 mod undoing;
 mod uploading;
 mod watching;
@@ -84,8 +90,15 @@ impl Router {
         }
     }
 
-    pub(crate) async fn route(&self, caller: &Caller, request: AnyRequest) -> Result<AnyAnswer> {
-        let mut answer = self.deliver(caller, request).await?;
+    pub(crate) async fn route(
+        &self,
+        caller: &Caller,
+        mut request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        if self.space.site().state.is_relaying() {
+            self.prepare_relay(caller, &mut request).await?;
+        }
+        let mut answer = self.deliver_along_links(caller, request).await?;
         answer.left_out.extend(self.left_out.take());
         answer.replication = answer.replication.or(self.replication.get().copied());
         Ok(answer)
@@ -105,7 +118,7 @@ impl Router {
             return self.serve(caller, request).await;
         }
         // The directory may become a mount point after the request's paths were located.
-        keep_small_body(&mut request).await?;
+        keep_small_body(&mut request, REPEATABLE_BYTES_MAX).await?;
         let again = request.duplicate();
         match (self.serve(caller, request).await, again) {
             (Err(error), Some(again)) if error.fact(ZONE_MOUNT).is_some() => {
@@ -221,6 +234,17 @@ impl Router {
         Ok(self.body_of(self.forward(caller, AnyRequest::new(request)).await?))
     }
 
+    /// Gets a part of the response from a mounted zone. The request's paths are relative to the mount.
+    async fn call_at<R: Request>(
+        &self,
+        point: &Point,
+        who: &Context,
+        request: R,
+    ) -> Result<R::Answer> {
+        let caller = Caller::new(who.clone());
+        Ok(self.part(point.dispatch(&caller, AnyRequest::new(request)).await?))
+    }
+
     /// Unwraps a part of the response, and keeps its list of the mounts that were left out.
     fn part<A: 'static>(&self, mut answer: AnyAnswer) -> A {
         self.left_out.extend(std::mem::take(&mut answer.left_out));
@@ -257,7 +281,7 @@ fn check_fences(who: &Context) -> Result<()> {
 }
 
 /// Reads the streamed content of a write into memory if it is small.
-async fn keep_small_body(request: &mut AnyRequest) -> Result<()> {
+async fn keep_small_body(request: &mut AnyRequest, bytes_max: usize) -> Result<()> {
     let Some(body) = request.get_mut::<WriteFile>().map(|write| &mut write.body) else {
         return Ok(());
     };
@@ -265,7 +289,7 @@ async fn keep_small_body(request: &mut AnyRequest) -> Result<()> {
         return Ok(());
     };
     let mut start = BytesMut::new();
-    while start.len() <= REPEATABLE_BYTES_MAX {
+    while start.len() <= bytes_max {
         match pieces.next().await.transpose()? {
             Some(piece) => start.extend_from_slice(&piece),
             None => {

@@ -1,8 +1,8 @@
 //! The rules that a subzone inherits, and what it and its parent keep of them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::{Service, Settings};
@@ -16,9 +16,6 @@ pub(crate) const ROW: &str = "parent";
 
 /// The fact with which a subzone refuses a request whose rules it lacks.
 pub(crate) const OUTDATED_RULES: &str = "outdated_rules";
-
-/// How long a request waits for a subzone that it can do without.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// A subzone, as its parent sees it.
 pub struct Subzone {
@@ -85,6 +82,8 @@ pub(crate) type Stamp = (Revision, Option<u64>, u64);
 pub(crate) struct HandedDown {
     pub checked: Mutex<Option<(Stamp, Version)>>,
     pub sent: tokio::sync::Mutex<Option<Inherited>>,
+    /// On a follower, the revision of the rules that the leader is known to have handed down.
+    pub confirmed: tokio::sync::Mutex<Option<u64>>,
 }
 
 impl HandedDown {
@@ -95,12 +94,27 @@ impl HandedDown {
     }
 }
 
+/// Who has a role below the root of a subzone.
+pub(crate) struct Grants {
+    /// The revision of the subzone's roles.
+    pub revision: Revision,
+    pub roles: Vec<String>,
+    /// No role is lost while these inodes are in the tree.
+    pub inodes: Vec<u64>,
+}
+
 /// The state of a zone as a subzone, and as a parent.
 pub(crate) struct Inheritance {
     pub row: Register<Inherited>,
     pub receiving: tokio::sync::Mutex<()>,
+    /// The grants that the parent knows of.
+    pub reported: tokio::sync::Mutex<Option<Arc<Grants>>>,
     /// Counts the changes of rules other than roles.
     pub changes: AtomicU64,
+    /// Counts the times that the parent may have found this subzone empty.
+    pub found_empty: AtomicU64,
+    /// How many of those are known to have left its mount point in place.
+    pub survived: AtomicU64,
 }
 
 impl Inheritance {
@@ -108,7 +122,10 @@ impl Inheritance {
         Ok(Self {
             row: Register::open(settings).await?,
             receiving: tokio::sync::Mutex::default(),
+            reported: tokio::sync::Mutex::default(),
             changes: AtomicU64::new(0),
+            found_empty: AtomicU64::new(0),
+            survived: AtomicU64::new(0),
         })
     }
 
@@ -135,13 +152,4 @@ impl Inheritance {
         let message = "the subzone has not yet received the roles above it; try again";
         Err(Error::unavailable(message).with(OUTDATED_RULES, true))
     }
-}
-
-/// Limits the wait for a subzone that a request can do without.
-pub(crate) async fn promptly<T>(call: impl Future<Output = Result<T>>) -> Result<T> {
-    let late =
-        |_| Error::unavailable("the subzone did not answer in time; see `nexus zones mounts`");
-    tokio::time::timeout(ANSWER_WITHIN, call)
-        .await
-        .map_err(late)?
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use nexus_api::{At, NewSnapshot, Right, Snapshot, ZONE_MOUNT};
+use nexus_dispatch::crossing::promptly;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -16,7 +17,7 @@ use serde_json::Value;
 
 use crate::mounts::mapping::rebase;
 use crate::mounts::names;
-use crate::mounts::rules::promptly;
+use crate::mounts::router::merging::is_closed;
 use crate::mounts::space::{Point, Space};
 use crate::records::Target;
 use crate::site::Site;
@@ -32,10 +33,6 @@ pub(crate) struct Coverage {
     pub zones: BTreeMap<String, BTreeSet<u64>>,
     /// The other mount points that the caller can see.
     pub left_out: Vec<String>,
-}
-
-fn is_refusal(error: &Error) -> bool {
-    matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound)
 }
 
 #[compile_once]
@@ -73,7 +70,7 @@ impl Site {
         if let Some(caller) = &who
             && let Err(error) = self.point(caller, point.mount.ino).await
         {
-            if !is_refusal(&error) {
+            if !is_closed(&error) {
                 return Err(error);
             }
             who = None;
@@ -115,7 +112,7 @@ impl Site {
                     .insert(point.mount.ino);
                 Ok(found)
             }
-            Err(error) if is_border && is_refusal(&error) => Ok(omitted),
+            Err(error) if is_border && is_closed(&error) => Ok(omitted),
             Err(error) => {
                 let message = "no snapshot was created, because a zone below the directory cannot take \
                      part; see `nexus zones mounts`, and try again";
@@ -143,22 +140,19 @@ impl Site {
         let zones: BTreeSet<String> = coverage.zones.keys().cloned().collect();
         let mounts = Vec::from_iter(coverage.zones.remove(&state.name).unwrap_or_default());
         let creating = async {
-            let revisions = self.begin_cut(&cut, &zones).await?;
-            tracing::debug!(?revisions, "paused the zones of a snapshot");
-            let _hold = state.cut.take(&cut)?;
-            state
-                .files(who)
-                .create_snapshot_over(path, new, &mounts)
-                .await
+            let busy = self.begin_cut(&cut, &zones).await?;
+            let (_hold, files) = (state.cut.take(&cut)?, state.files(who));
+            let created = files.create_snapshot_over(path, new, &mounts).await;
+            created.map(|whole| (Snapshot::from(whole), busy))
         };
-        let whole: Snapshot = match creating.await {
-            Ok(created) => created.into(),
+        let (whole, busy) = match creating.await {
+            Ok(created) => created,
             Err(error) => {
                 self.end_cut(&cut, &zones).await;
                 return Err(error);
             }
         };
-        let mut calls = Vec::new();
+        let (mut urgent, mut others) = (Vec::new(), Vec::new());
         for (zone, mounts) in &coverage.zones {
             let add = SnapshotCall::Add {
                 cut: cut.clone(),
@@ -166,9 +160,15 @@ impl Site {
                 zone: state.name.clone(),
                 mounts: mounts.iter().copied().collect(),
             };
+            let calls = if busy.contains(zone) {
+                &mut urgent
+            } else {
+                &mut others
+            };
             calls.push(self.send_to_part(zone.clone(), add));
         }
-        let added: Result<()> = join_all(calls).await.into_iter().collect();
+        let replies = [join_all(urgent).await, join_all(others).await];
+        let added: Result<()> = replies.into_iter().flatten().collect();
         let Err(error) = added else { return Ok(whole) };
         let mut calls = Vec::new();
         for zone in coverage.zones.into_keys() {
@@ -210,15 +210,18 @@ impl Site {
 
     /// Returns the zones that have parts of a snapshot, and are still mounted in this one.
     pub(crate) async fn zones_with_parts(&self, name: &str) -> Result<BTreeSet<String>> {
-        let mounts = self
-            .state
-            .files(&Context::system())
-            .snapshot_mounts(name)
-            .await?;
-        let mounts = mounts.into_iter().flatten();
-        Ok(mounts
-            .filter_map(|(ino, _)| self.state.mount(ino)?.label())
-            .collect())
+        let files = self.state.files(&Context::system());
+        let Some(mounts) = files.snapshot_mounts(name).await? else {
+            return Ok(BTreeSet::new());
+        };
+        // A split gives the subzone a part of every snapshot.
+        let (made, mut zones) = (
+            files.snapshot(name).await?.revision.0,
+            self.state.subzones(),
+        );
+        zones.retain(|it| it.split.is_some_and(|split| made <= split.revision));
+        zones.extend(mounts.iter().filter_map(|(ino, _)| self.state.mount(*ino)));
+        Ok(zones.iter().filter_map(|it| it.label()).collect())
     }
 
     pub(crate) async fn change_parts(

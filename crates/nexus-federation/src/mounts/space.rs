@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use nexus_api::crossing::Rewriter;
 use nexus_api::{At, ExplainAccess, Right, StatPath, ZONE_MOUNT, ask};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
-use nexus_kernel::{Error, Outcome, Result};
+use nexus_kernel::{Durability, Error, Kind, Outcome, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Fence};
 
@@ -136,14 +136,16 @@ impl Point {
             .names
             .into_iter()
             .for_each(|name| mapping.inward_name(name));
-        let is_relaxed = parts.is_relaxed;
+        let is_relaxed = parts
+            .durability
+            .is_some_and(|it| *it == Durability::Relaxed);
         let sending: Answering<'_> = Box::pin(self.site.send_through(self, caller, request));
         let answer = sending.await;
         if answer
             .as_ref()
             .is_err_and(|error| error.fact(OUTDATED_RULES).is_some())
         {
-            self.mount.handed_down.forget().await;
+            self.site.forget_handed_down(&self.mount).await;
         }
         let is_refused = |error: &Error| error.outcome() == Outcome::NotApplied;
         if is_relaxed && !answer.as_ref().is_err_and(is_refused) {
@@ -152,9 +154,18 @@ impl Point {
                 .made
                 .fetch_add(1, Ordering::AcqRel);
         }
-        let mut answer = answer.map_err(|error| mapping.error(error))?;
+        let mut answer = answer.map_err(|error| self.confine_link(mapping.error(error)))?;
         rewrite(&mut answer, &(mapping as Arc<dyn Rewriter>))?;
         Ok(answer)
+    }
+
+    /// Keeps a symbolic link beyond a border from leading into the caller's tree.
+    fn confine_link(&self, mut error: Error) -> Error {
+        if !self.mount.is_subzone() && !self.mount.is_subfork() {
+            let targets = error.context_mut().filter(|it| it.0 == nexus_fs::LEADS_TO);
+            targets.for_each(|(_, target)| target.clear());
+        }
+        error
     }
 
     /// Rewrites a fence for the mounted zone. A commit can check only the leases of its own zone.
@@ -171,6 +182,39 @@ impl Point {
         }
         fence.resource = resource.into();
         Ok(())
+    }
+
+    /// Returns a point from before the split as a revision, if the subzone has that history.
+    pub(crate) async fn before_split(&self, who: &Context, at: &At) -> Result<Option<At>> {
+        let (Some(split), Ok(when)) = (self.mount.split, nexus_fs::At::try_from(at)) else {
+            return Ok(None);
+        };
+        match self
+            .site
+            .state
+            .files(who)
+            .revision_in_subzone(split.former, &when)
+            .await
+        {
+            // The point may be one of the subzone's own.
+            Err(error) if matches!(error.kind(), Kind::NotFound | Kind::InvalidArgument) => {
+                Ok(None)
+            }
+            // Both zones commit during the pause. No file changes then, but the numbers are already their own.
+            found => Ok(found?
+                .filter(|it| it.0 <= split.revision || at_beyond(at).is_some())
+                .map(|it| At::revision(Revision(it.0.min(split.revision))))),
+        }
+    }
+
+    /// Like [`before_split`](Self::before_split), if the directory had the mount point's path then.
+    pub(crate) async fn in_place_at(&self, who: &Context, at: &At) -> Result<Option<At>> {
+        let Some((split, at)) = self.mount.split.zip(self.before_split(who, at).await?) else {
+            return Ok(None);
+        };
+        let files = self.site.state.files(&Context::system());
+        let then = files.lstat(&self.path, nexus_fs::At::try_from(&at)?).await;
+        Ok(then.is_ok_and(|it| it.ino.0 == split.former).then_some(at))
     }
 
     /// Checks that the mounted directory answers, and that the caller may see it.
@@ -200,7 +244,8 @@ impl Point {
 }
 
 impl Point {
-    /// Like [`dispatch`](Self::dispatch), for a request that is one of several that serve the caller's.
+    /// Like [`dispatch`](Self::dispatch), but returns only the body. For a part of the caller's response,
+    /// use `Router::call_at`, which keeps the replication level and the mounts that were left out.
     pub(crate) async fn call<R: Request>(&self, who: &Context, request: R) -> Result<R::Answer> {
         let caller = Caller::new(who.clone());
         Ok(self

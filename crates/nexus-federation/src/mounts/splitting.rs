@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_api::{Restrict, Role, Share, SplitZone, Unshare, ZoneSplit};
 use nexus_dispatch::AnyRequest;
-use nexus_fs::{Ino, PausedSplit, ProgressEdits, Split};
+use nexus_fs::{At, Ino, PausedSplit, ProgressEdits, Split};
 use nexus_kernel::{Durability, Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -20,6 +20,7 @@ use crate::site::{Site, no_such_zone};
 use crate::transport::calls::{Call, RootCall, not_applied};
 use crate::transport::sent::{Proto, SentContext};
 
+mod queues;
 mod unfinished;
 mod workspaces;
 
@@ -36,6 +37,8 @@ const NAMED_MAX: usize = 10;
 pub(crate) struct Narrowing {
     /// The subject that loses access, or `None` for a restriction.
     subject: Option<String>,
+    /// The path of a denial or a restriction.
+    barrier: Option<String>,
 }
 
 impl Narrowing {
@@ -45,10 +48,10 @@ impl Narrowing {
             .filter(|share| share.role == Role::Denied);
         let subject = denial.map(|share| &share.with);
         let subject = subject.or_else(|| request.get::<Unshare>().map(|unshare| &unshare.with));
-        let restricts = request
-            .get::<Restrict>()
-            .is_some_and(|restrict| !restrict.lift);
-        (subject.is_some() || restricts).then(|| Self {
+        let restricted = request.get::<Restrict>().filter(|it| !it.lift);
+        let barrier = denial.map(|it| &it.path).or(restricted.map(|it| &it.path));
+        (subject.is_some() || barrier.is_some()).then(|| Self {
+            barrier: barrier.cloned(),
             subject: subject.cloned(),
         })
     }
@@ -91,8 +94,21 @@ impl Site {
     }
 
     /// Refuses to split a directory of which a part is mounted elsewhere, because that mount names
-    /// an inode of this zone.
+    /// an inode of this zone, and one that has a subzone, because a subzone cannot change its parent.
     async fn check_not_mounted_elsewhere(&self, top: Ino) -> Result<()> {
+        for mount in self.state.subzones() {
+            let way = self.state.last_way_to(mount.ino).await?;
+            if let Some((path, _)) =
+                way.filter(|(_, chain)| mount.ino != top.0 && chain.contains(&top.0))
+            {
+                return Err(Error::unsupported(
+                    "the directory contains a mount point of a subzone, which cannot move to another \
+                     zone; split the directories beside it, or destroy its zone if it has been removed",
+                )
+                .with("path", path)
+                .with("zone", mount.label().unwrap_or_default()));
+            }
+        }
         for reference in self.state.references.all().values() {
             let way = self.state.zone.places().way_to(reference.directory).await?;
             if let Some((path, _)) = way.filter(|(_, chain)| chain.contains(&top.0)) {
@@ -124,16 +140,53 @@ impl Site {
     }
 
     /// After access was taken away in a zone that a split made, closes that zone's earlier history,
-    /// which stayed in its parent, to the same subject.
+    /// which stayed in its parent, to the same subject. So it does with a file's history in subzones.
     pub(crate) async fn narrow_history(&self, who: &Context, narrowing: Narrowing) -> Result<()> {
         let narrowed = async {
             for (parent, split) in self.split_from().await? {
                 self.narrow_in(who, &parent, split.former, &narrowing)
                     .await?;
             }
-            Ok(())
+            let has_subzones = !self.state.subzones().is_empty();
+            let Some(path) = narrowing.barrier.as_ref().filter(|_| has_subzones) else {
+                return Ok(());
+            };
+            let files = self.state.files(&Context::system());
+            let ino = match files.stat(path, At::Latest).await {
+                Ok(stat) => stat.ino.0,
+                Err(error) if error.kind() == Kind::Unavailable => return Err(error),
+                // The path leads to another zone.
+                Err(_) => return Ok(()),
+            };
+            self.close_in_subzones(ino, narrowing.subject.as_deref())
+                .await
         };
         narrowed.await.map_err(Error::outcome_unknown)
+    }
+
+    /// Repeats a denial or a restriction in the subzones whose directories a file left before their splits.
+    async fn close_in_subzones(&self, former: u64, subject: Option<&str>) -> Result<()> {
+        let state = &self.state;
+        let mut tops = state.files(&Context::system()).handed_with(former).await?;
+        tops.retain(|it| it.0 != former);
+        for mount in state.subzones() {
+            if let Some((split, zone)) = mount.split.zip(mount.label())
+                && tops.iter().any(|it| it.0 == split.former)
+            {
+                let subject = match subject {
+                    Some(id) if !id.contains(':') => Some(state.shares.full_name(id).await?),
+                    name => name.map(str::to_owned),
+                };
+                let abroad = |it: String| names::of_actor(&it, |id| names::abroad(&state.name, id));
+                let close = Call::CloseHistory {
+                    who: SentContext(Context::system()),
+                    former,
+                    subject: subject.map(abroad),
+                };
+                self.call::<()>(&zone, close).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn narrow_in(
@@ -174,7 +227,7 @@ impl Site {
         close(Some(at_home)).await
     }
 
-    /// Denies a subject the history of a directory that was split off, or restricts that history.
+    /// Denies a subject the history of an inode that has left this zone, or restricts that history.
     pub(crate) async fn close_history(
         &self,
         who: Context,
@@ -182,14 +235,17 @@ impl Site {
         subject: Option<String>,
     ) -> Result<()> {
         let shares = &self.state.shares;
-        match subject {
+        match subject.as_deref() {
+            // A restore has made it a separate file.
+            _ if self.state.path_of(former).await?.is_some() => {}
             Some(subject) => {
                 shares
-                    .set_role(&who, (former, &subject, Role::Denied), true)
-                    .await
+                    .set_role(&who, (former, subject, Role::Denied), true)
+                    .await?;
             }
-            None => shares.restrict_former(former).await,
+            None => shares.restrict_former(former).await?,
         }
+        self.close_in_subzones(former, subject.as_deref()).await
     }
 }
 
@@ -315,15 +371,21 @@ impl Place {
         let home = state.name.clone();
         let rename = move |actor: &str| names::of_actor(actor, |id| names::abroad(&home, id));
         let mut split = Split::new(files, top, target.state.files(&system), rename);
+        split.set_zone_path(state.shares.placement().path);
+        if kind == SplitKind::Subzone {
+            split.include_history().await;
+        }
         split.copy().await?;
         let mut attempt = 0;
         loop {
             attempt += 1;
             split.copy().await?;
+            let no_snapshots = state.snapshot_changes.write().await;
             match split.pause().await {
                 Err(error) if error.kind() == Kind::Conflict && attempt < PAUSES_MAX => {}
                 paused => break self.complete(paused?, &target, top, mount, kind).await?,
             }
+            drop(no_snapshots);
             tokio::time::sleep(PAUSE_AGAIN_AFTER).await;
         }
         state.inheritance.note_change();
@@ -338,10 +400,45 @@ impl Place {
         Ok((split.entries() as u64, warnings))
     }
 
+    async fn copy_roles(
+        &self,
+        paused: &PausedSplit<'_>,
+        target: &Site,
+        chain: &[u64],
+        point: u64,
+        kind: SplitKind,
+    ) -> Result<()> {
+        let state = &self.site.state;
+        let mut roles = state.shares.roles_for_split(chain)?;
+        let with_roles = roles.inodes();
+        let mut copies = paused.copies_of(&|ino| with_roles.contains(&ino)).await?;
+        state
+            .shares
+            .keep_mount_point_visible(point, &roles, &copies, kind == SplitKind::Subzone)
+            .await?;
+        // The roles on files that are gone still guard their history.
+        for ino in with_roles {
+            if !copies.contains_key(&ino)
+                && let Some(was_deleted) = paused.was_deleted(ino).await?
+            {
+                copies.insert(ino, ino);
+                if !was_deleted {
+                    roles.keep_only_barriers(ino);
+                }
+            }
+        }
+        let rename = |id: &str| names::abroad(&state.name, id);
+        target
+            .state
+            .shares
+            .adopt_roles(&state.name, &roles, &copies, &rename)
+            .await
+    }
+
     /// Copies the roles, and replaces the directory with the mount point.
     async fn complete(
         &self,
-        paused: PausedSplit<'_>,
+        mut paused: PausedSplit<'_>,
         target: &Site,
         top: Ino,
         mount: &MountRecord,
@@ -352,22 +449,13 @@ impl Place {
         let way = state.zone.places().way_to(top.0).await?;
         let (path, chain) =
             way.ok_or_else(|| Error::conflict("the directory was removed during the split"))?;
-        let roles = state.shares.roles_for_split(&chain)?;
-        let with_roles = roles.inodes();
-        let copies = paused.copies_of(&|ino| with_roles.contains(&ino)).await?;
-        let rename = |id: &str| names::abroad(&state.name, id);
-        target
-            .state
-            .shares
-            .adopt_roles(&state.name, &roles, &copies, &rename)
-            .await?;
-        state
-            .shares
-            .keep_mount_point_visible(mount.ino, &roles, &copies, kind == SplitKind::Subzone)
+        paused.complete_history(&state.name).await?;
+        self.copy_roles(&paused, target, &chain, mount.ino, kind)
             .await?;
         let system = Context::system();
         let copy = target.state.files(&system);
         state.files(&system).copy_quotas(&paused, &copy).await?;
+        queues::copy(state, &path, &target.state).await?;
         workspaces::copy(state, &path, &target.state).await?;
         let copied_until = copy.revision().await?.0;
         // Automation begins to follow the new zone after this revision.
@@ -407,18 +495,27 @@ fn name_after(path: &str) -> String {
 }
 
 fn warnings(split: &Split, path: &str, kind: SplitKind) -> Vec<String> {
-    let mut warnings = vec![format!(
-        "snapshots, forks and operations from before the split cannot be restored, merged or undone \
-         below {path}"
-    )];
-    warnings.push(format!(
-        "in a FUSE mount, a rename into or out of {path} fails as between disks: `mv` copies, and `git mv` stops"
-    ));
+    let mut warnings = Vec::from_iter(match split.history_from() {
+        Some(0) => None,
+        Some(moved) => Some(format!(
+            "{path} was moved at revision {moved}, and what happened in it before that cannot be restored or undone"
+        )),
+        None => Some(format!(
+            "snapshots, forks and operations from before the split cannot be restored, merged or undone \
+             below {path}"
+        )),
+    });
     if kind != SplitKind::Subzone {
+        warnings.push(format!(
+            "in a FUSE mount, a rename into or out of {path} fails as between disks: `mv` copies, and `git mv` stops"
+        ));
         warnings.push(format!(
             "the hooks, quotas, retention policies, workflows, webhooks, public links and memories of \
              the old zone no longer apply below {path}, and nor do later changes of its roles"
         ));
+    }
+    if let Some(forks) = split.forks().chunks(NAMED_MAX).next() {
+        warnings.push(format!("earlier forks cannot be merged below {path}, so copy their changes with `nexus cp`: {}", forks.join(", ")));
     }
     let named = |paths: &[String]| {
         let first = paths.iter().take(NAMED_MAX);
@@ -434,7 +531,7 @@ fn warnings(split: &Split, path: &str, kind: SplitKind) -> Vec<String> {
             named(open)
         ));
     }
-    if !links.is_empty() {
+    if !links.is_empty() && kind != SplitKind::Subzone {
         warnings.push(format!(
             "{} symbolic links lead out of the new zone, and only a FUSE mount follows them: {}",
             links.len(),

@@ -12,6 +12,7 @@ use nexus_service_api::{Context, Principal, join_prefixes};
 use tokio::time::Instant;
 
 use crate::mounts::idempotency;
+use crate::mounts::itinerary::Itinerary;
 use crate::mounts::space::{Point, Space, at_beyond, snapshot_name};
 use crate::records::{Reference, ReferenceKind, Target};
 use crate::site::{Located, Site};
@@ -126,8 +127,9 @@ impl Site {
             request.policy.retry == Retry::WithKey && request.row.right != Right::Read;
         if mount.target != Target::Here {
             state.check_not_shared()?;
-            // A commit beyond the mount proves nothing about this zone's keys and roles.
-            if only_commits && !is_preparation(&request) {
+            // A commit beyond the mount proves nothing about this zone's keys and roles. A follower has passed
+            // its whole barrier.
+            if only_commits && !is_preparation(&request) && !state.is_read_only {
                 self.node.confirm_since(Instant::now()).await?;
             }
         }
@@ -140,6 +142,7 @@ impl Site {
                 let lists_quotas = request.get::<nexus_api::ListQuotas>();
                 let needed = lists_quotas.map_or(request.row.right, |_| Right::Admin);
                 let claim = Claim::within_cluster(&caller.context, point, needed).await?;
+                self.note_crossing(point, name, request.row.right).await?;
                 idempotency::shorten(&mut caller);
                 let is_plan = request.get::<LocateZones>().is_some();
 
@@ -186,6 +189,19 @@ impl Site {
                     .await
             }
         }
+    }
+
+    /// Records that a request leaves for another zone. A follower sends only the changes that it relays.
+    async fn note_crossing(&self, point: &Point, zone: &str, right: Right) -> Result<()> {
+        let (state, is_change) = (&self.state, right != Right::Read);
+        if state.is_relaying() {
+            if let Some(subzone) = state.subzone_behind(&point.mount) {
+                self.confirm_handed_down(&subzone).await?;
+            }
+        } else if is_change && state.is_read_only && self.has_members() {
+            return Err(Itinerary::decline());
+        }
+        Itinerary::cross(zone, is_change)
     }
 
     /// Resolves the subject of a role, as a user of the mounting zone typed it, to `kind:id`.

@@ -16,6 +16,7 @@ use crate::mounts::entrance::check_watch;
 use crate::mounts::feeds;
 use crate::mounts::idempotency;
 use crate::mounts::names;
+use crate::mounts::itinerary::Itinerary;
 use crate::site::Site;
 use crate::state::Federation;
 use crate::transport::member::member_caller;
@@ -46,6 +47,11 @@ impl Federation {
     #[must_use]
     pub fn follows(&self) -> bool {
         self.leads_sites == Some(false)
+    }
+
+    /// Returns whether this is a follower's copy within a cluster, which relays the current request.
+    pub(crate) fn is_relaying(&self) -> bool {
+        self.is_read_only && !self.is_shared() && Itinerary::is_relaying()
     }
 
     /// Refuses what would lead out of a [shared](Self::is_shared) zone.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use nexus_api::{Batch, BatchChanged, BatchStep, Changed, MoveOptions, Rename, ZONE_MOUNT, ask};
+use nexus_api::{
+    Batch, BatchChanged, BatchStep, Changed, MoveOptions, ONE_TREE, Rename, ZONE_MOUNT, ask,
+};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller};
 use nexus_fs::across_zones::{MAY_RESTART, PREPARED_FOR, Phase, Transfer};
 use nexus_fs::{BATCH_STEPS_MAX, Intent};
@@ -11,7 +13,7 @@ use nexus_kernel::{Error, Kind, Outcome, Result, Revision};
 use nexus_services::task::run_to_completion;
 use tokio::time::Instant;
 
-use super::plan::Part;
+use super::plan::{Carried, Part};
 use super::{BatchPart, TransactionCall};
 use crate::mounts::router::Router;
 use crate::transport::calls::{Call, decode, not_applied};
@@ -75,7 +77,15 @@ impl Router {
             };
             // Even if the plan has failed, because `nexus mv` then copies and removes.
             let intents = transaction.ask_hooks(steps).await.map_err(not_applied)?;
-            match transaction.run(plan.failure).await {
+            let outcome = transaction
+                .run_with_roles(plan.failure, &plan.carried)
+                .await;
+            match outcome.map_err(|error| {
+                match error.fact(ZONE_MOUNT).or(error.fact(MAY_RESTART)) {
+                    Some(_) if plan.is_in_tree => error.with(ONE_TREE, true),
+                    _ => error,
+                }
+            }) {
                 Err(error)
                     if error.fact(MAY_RESTART).is_some()
                         && attempts < ATTEMPTS_MAX
@@ -89,6 +99,7 @@ impl Router {
                 }
                 results => {
                     let mut changes = transaction.in_order(results?);
+                    transaction.report_grants().await;
                     self.after_transfers(&caller.context, intents);
                     for (position, warning) in plan.warnings {
                         changes[position].warnings.push(warning);
@@ -114,6 +125,7 @@ impl Transaction<'_> {
     /// Lets hooks refuse the moves and copies that the plan has turned into writes.
     async fn ask_hooks(&self, steps: &[BatchStep]) -> Result<Vec<Intent>> {
         let (who, mut intents) = (&self.caller.context, Vec::new());
+        let mut asked = None;
         for part in &self.parts {
             for (step, position) in part.steps.iter().zip(&part.positions) {
                 let (action, from, to) = match (&steps[*position], step) {
@@ -125,11 +137,53 @@ impl Transaction<'_> {
                     }
                     _ => continue,
                 };
+                // A directory arrives in several steps.
+                if asked.replace(*position) == Some(*position) {
+                    continue;
+                }
                 let paths = [from.as_str(), to.as_str()];
                 intents.extend(self.router.before_transfer(who, action, paths).await?);
             }
         }
         Ok(intents)
+    }
+
+    /// Lets the subzones that may have lost shared files tell their parents. A sweep makes up for a failure.
+    async fn report_grants(&self) {
+        let site = self.router.space.site();
+        for part in &self.parts {
+            let mount = part.at.route.first().and_then(|ino| site.state.mount(*ino));
+            let removes = part
+                .steps
+                .iter()
+                .any(|it| matches!(it, BatchStep::Remove { .. }));
+            let brings_roles = part.moves.iter().flatten().any(|it| it.has_roles);
+            if mount.is_some_and(|it| it.is_subzone()) && (removes || brings_roles) {
+                drop(site.call::<()>(&part.at.zone, Call::ReportGrants).await);
+            }
+        }
+    }
+
+    async fn run_with_roles(&self, failure: Option<Error>, carried: &[Carried]) -> Result<Results> {
+        let site = self.router.space.site();
+        if failure.is_some() {
+            return Box::pin(self.run(failure)).await;
+        }
+        for roles in carried {
+            roles.store(site, true).await.map_err(not_applied)?;
+        }
+        let outcome = self.run(None).await;
+        for roles in carried {
+            match &outcome {
+                Ok(_) => roles.finish(site).await.map_err(Error::outcome_unknown)?,
+                // Roles that are left on an unused inode number have no effect.
+                Err(error) if error.outcome() == Outcome::NotApplied => {
+                    _ = roles.store(site, false).await
+                }
+                Err(_) => {}
+            }
+        }
+        outcome
     }
 
     async fn run(&self, failure: Option<Error>) -> Result<Results> {
@@ -231,6 +285,7 @@ impl Transaction<'_> {
                 steps: part.steps.clone()
             })),
             transfers: part.transfers.clone(),
+            moves: part.moves.clone(),
             phase,
         };
         match self.router.batch_part(&caller, request).await {
@@ -278,7 +333,7 @@ impl Transaction<'_> {
                 part.positions.iter().zip(&part.transfers).zip(changes)
             {
                 if !matches!(transfer, Some(Transfer::Leaves { .. })) {
-                    ordered.insert(*position, changed);
+                    ordered.entry(*position).or_insert(changed);
                 }
             }
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Result, Revision};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard};
 use tokio::time::sleep;
@@ -11,6 +11,8 @@ use tokio::time::sleep;
 /// A zone's share of a cut. Dropping it resumes the zone.
 pub(crate) struct Hold {
     pub cut: String,
+    /// The revision that the zone had when the cut reached it.
+    pub revision: Revision,
     pub pause: Option<OwnedRwLockWriteGuard<()>>,
     pub _transactions: Arc<OwnedMutexGuard<()>>,
 }

@@ -35,6 +35,8 @@ impl Router {
         let here = Destination {
             zone: site.state.name.clone(),
             route: Vec::new(),
+            subzones: 0,
+            path: String::new(),
             epoch: site.state.zone.transactions().epoch().await?,
         };
         let (mut found, mut mounted) = (vec![here; paths.0.len()], BTreeMap::new());
@@ -43,6 +45,7 @@ impl Router {
             else {
                 site.check_may_take_part()
                     .map_err(|error| error.with("path", &path))?;
+                found[position].path = path;
                 continue;
             };
             let (_, positions, paths) =
@@ -61,6 +64,9 @@ impl Router {
             }
             let beyond = point.call(who, LocateZones(paths)).await?;
             for (position, mut destination) in positions.into_iter().zip(beyond) {
+                if point.mount.is_subzone() && destination.tree().is_empty() {
+                    destination.subzones += 1;
+                }
                 destination.route.insert(0, ino);
                 found[position] = destination;
             }

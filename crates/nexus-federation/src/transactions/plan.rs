@@ -12,7 +12,7 @@ use nexus_api::{
 };
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{OpenFile, ReadOptions};
-use nexus_fs::across_zones::{TAG, Transfer};
+use nexus_fs::across_zones::{Move, TAG, Transfer};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Fence};
@@ -20,6 +20,10 @@ use nexus_service_api::{Context, Fence};
 use super::{Destination, LocateZones};
 use crate::mounts::mapping::split_resource;
 use crate::mounts::router::Router;
+
+mod moving;
+
+pub(super) use moving::Carried;
 
 /// The maximum number of zones in one transaction.
 const ZONES_MAX: usize = 16;
@@ -31,6 +35,7 @@ pub(super) struct Part {
     pub at: Destination,
     pub steps: Vec<BatchStep>,
     pub transfers: Vec<Option<Transfer>>,
+    pub moves: Vec<Option<Move>>,
     /// The position in the caller's batch that each step comes from.
     pub positions: Vec<usize>,
     pub fences: Vec<Fence>,
@@ -45,12 +50,27 @@ pub(super) struct Plan {
     pub failure: Option<Error>,
     /// The warnings of the steps that change zones, each with its position.
     pub warnings: Vec<(usize, String)>,
+    pub carried: Vec<Carried>,
+    /// Whether something moves between the zones of one tree.
+    pub is_in_tree: bool,
     moved_bytes: u64,
 }
 
-/// A file that is moved or copied to another zone.
+/// How an entry gets to another zone.
+#[derive(Clone, Copy, PartialEq)]
+enum Way {
+    Copy,
+    AcrossBorder,
+    InTree,
+}
+
+/// An entry that is moved or copied to another zone.
 #[derive(Default)]
 struct Source {
+    from: String,
+    to: String,
+    leaves: Option<Move>,
+    arrives: Option<Move>,
     stat: Option<Stat>,
     content: Bytes,
     metadata: Vec<(String, Bytes)>,
@@ -66,12 +86,13 @@ impl Plan {
         at: Destination,
         position: usize,
         step: BatchStep,
-        transfer: Option<Transfer>,
+        half: Option<(Transfer, Option<Move>)>,
     ) -> Result<()> {
         let part = self.parts.entry(at.zone.clone()).or_insert_with(|| Part {
             at: at.clone(),
             steps: Vec::new(),
             transfers: Vec::new(),
+            moves: Vec::new(),
             positions: Vec::new(),
             fences: Vec::new(),
         });
@@ -83,13 +104,42 @@ impl Plan {
             ));
         }
         part.steps.push(step);
+        let (transfer, moved) = half.unzip();
         part.transfers.push(transfer);
+        part.moves.push(moved.flatten());
         part.positions.push(position);
         if self.parts.len() > ZONES_MAX {
             return Err(
                 Error::limit("a batch can change at most 16 zones; split it")
                     .with("zones_max", ZONES_MAX),
             );
+        }
+        Ok(())
+    }
+
+    /// Adds the steps that write some entries in the zone `new`, and remove them from `old`.
+    fn add_sources(
+        &mut self,
+        old: Option<&Destination>,
+        new: &Destination,
+        position: usize,
+        mut sources: Vec<Source>,
+        options: MoveOptions,
+    ) -> Result<()> {
+        if let Some(old) = old {
+            for source in sources.iter_mut().rev() {
+                let remove = BatchStep::Remove {
+                    path: source.from.clone(),
+                    recursive: false,
+                    if_match: None,
+                };
+                let half = (source.halves().0, source.leaves.take());
+                self.add(old.clone(), position, remove, Some(half))?;
+            }
+        }
+        for mut source in sources {
+            let half = old.map(|_| (source.halves().1, source.arrives.take()));
+            self.add(new.clone(), position, source.into_write(options), half)?;
         }
         Ok(())
     }
@@ -124,6 +174,14 @@ impl Plan {
 }
 
 impl Source {
+    fn between(from: String, to: String) -> Self {
+        Self {
+            from,
+            to,
+            ..Self::default()
+        }
+    }
+
     /// Returns the two halves of a move.
     fn halves(&self) -> (Transfer, Transfer) {
         let fields = self.stat.as_ref().map(|it| {
@@ -148,7 +206,7 @@ impl Source {
         )
     }
 
-    fn into_write(self, path: String, options: MoveOptions) -> BatchStep {
+    fn into_write(self, options: MoveOptions) -> BatchStep {
         let options = WriteOptions {
             precondition: match options.replace {
                 Replace::Refuse => Precondition::Absent,
@@ -160,7 +218,7 @@ impl Source {
             ..WriteOptions::default()
         };
         BatchStep::Write {
-            path,
+            path: self.to,
             content: self.content,
             options,
         }
@@ -201,34 +259,25 @@ impl Router {
                 continue;
             }
             check_transfer(from, *options, &steps[..position])?;
-            let mut source = Source::default();
+            let way = match moves {
+                true if old.tree() == new.tree() => Way::InTree,
+                true => Way::AcrossBorder,
+                false => Way::Copy,
+            };
+            plan.is_in_tree |= way == Way::InTree;
+            let mut sources = vec![Source::between(from.clone(), to.clone())];
             if plan.failure.is_none() {
-                match self.read_source(who, from, moves, &mut plan).await {
-                    Ok(read) => source = read,
+                let how = (way, steps.len() == 1);
+                match self
+                    .read_sources(who, [&old, &new], how, &mut sources, &mut plan)
+                    .await
+                {
+                    Ok(warning) => plan.warnings.extend(warning.map(|it| (position, it))),
                     Err(error) if steps.len() == 1 => plan.failure = Some(error),
                     Err(error) => plan.failure = Some(error.with("step", position)),
                 }
             }
-            if plan.failure.is_none()
-                && let Some(warning) = self.new_readers(who, from, to).await
-            {
-                plan.warnings.push((position, warning));
-            }
-            let (leaves, arrives) = source.halves();
-            if moves {
-                let remove = BatchStep::Remove {
-                    path: from.clone(),
-                    recursive: false,
-                    if_match: None,
-                };
-                plan.add(old, position, remove, Some(leaves))?;
-            }
-            plan.add(
-                new,
-                position,
-                source.into_write(to.clone(), *options),
-                moves.then_some(arrives),
-            )?;
+            plan.add_sources(moves.then_some(&old), &new, position, sources, *options)?;
         }
         for fence in &who.fences {
             let route = if fence.resource.starts_with('/') {
@@ -241,15 +290,50 @@ impl Router {
         Ok(plan)
     }
 
-    /// Reads a file. Its attributes come first, so that their revision covers everything else.
+    /// Reads the first of `sources`, and adds the entries below it. Returns the step's warning.
+    #[compile_once]
+    async fn read_sources(
+        &self,
+        who: &Context,
+        ends: [&Destination; 2],
+        (way, is_only_step): (Way, bool),
+        sources: &mut Vec<Source>,
+        plan: &mut Plan,
+    ) -> Result<Option<String>> {
+        self.read_source(who, &mut sources[0], way, plan).await?;
+        let kind = sources[0].stat.as_ref().map(|it| it.kind);
+        if kind == Some(FileKind::Directory) {
+            // A retry could not tell which of the stored results belongs to which step.
+            if !is_only_step {
+                return Err(refusal(
+                    "a batch cannot move a directory to another zone; rename it by itself",
+                ));
+            }
+            let entries = self.read_entries(who, &sources[0], plan).await?;
+            sources.extend(entries);
+        }
+        if way != Way::Copy {
+            self.record_moves(who, ends, sources, plan).await?;
+        }
+        let Source { from, to, .. } = &sources[0];
+        Ok(match way {
+            _ if kind == Some(FileKind::Symlink) => None,
+            Way::InTree => self.new_readers_in_tree(who, from, to).await,
+            _ => self.new_readers(who, from, to).await,
+        })
+    }
+
+    /// Reads an entry. Its attributes come first, so that their revision covers everything else.
+    #[compile_once]
     async fn read_source(
         &self,
         who: &Context,
-        from: &str,
-        moves: bool,
+        source: &mut Source,
+        way: Way,
         plan: &mut Plan,
-    ) -> Result<Source> {
-        let path = || from.to_owned();
+    ) -> Result<()> {
+        let (from, moves) = (source.from.clone(), way != Way::Copy);
+        let path = || from.clone();
         let stat = self
             .call(
                 who,
@@ -259,14 +343,10 @@ impl Router {
                 }),
             )
             .await?;
-        if stat.kind != FileKind::File {
-            let message = "the paths are in different zones, and only a regular file moves \
-                           between zones atomically; copy and then remove, as `nexus mv` does";
-            return Err(refusal(message).with("path", from));
-        }
+        check_movable(&stat, way).map_err(|error| error.with("path", &from))?;
         plan.count(stat.size)?;
-        let mut metadata = Vec::<(String, Bytes)>::new();
-        if moves {
+        let (stat, metadata) = (source.stat.insert(stat), &mut source.metadata);
+        if moves && stat.kind != FileKind::Symlink {
             metadata.extend(
                 self.call(who, ask!(GetMetadata { path: path() }))
                     .await?
@@ -281,6 +361,9 @@ impl Router {
                     .sum(),
             )?;
         }
+        if stat.kind != FileKind::File {
+            return Ok(());
+        }
         let opened = self
             .call(
                 who,
@@ -292,11 +375,26 @@ impl Router {
             .await?;
         plan.count(opened.stat.size.saturating_sub(stat.size))?;
         let pieces: Vec<Bytes> = opened.body.try_collect().await?;
-        Ok(Source {
-            stat: Some(stat),
-            content: pieces.concat().into(),
-            metadata,
-        })
+        source.content = pieces.concat().into();
+        Ok(())
+    }
+}
+
+fn check_movable(stat: &Stat, way: Way) -> Result<()> {
+    match way {
+        Way::InTree if stat.mount => Err(refusal(
+            "a mount point cannot move to another zone; move the entries in it instead",
+        )),
+        // Without the fact `zone_mount`, so that no client separates the names by copying.
+        Way::InTree if !stat.is_dir() && stat.links > 1 => Err(Error::unsupported(
+            "a file with several hard links cannot move to another zone, because its names would \
+             become separate files; remove its other names, or copy it",
+        )),
+        Way::Copy | Way::AcrossBorder if stat.kind != FileKind::File => Err(refusal(
+            "the paths are in different zones, and only a regular file moves between zones \
+             atomically; copy and then remove, as `nexus mv` does",
+        )),
+        _ => Ok(()),
     }
 }
 

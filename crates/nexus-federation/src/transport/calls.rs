@@ -23,7 +23,7 @@ use crate::sites::messages::{ModeCall, Payload, RosterCall};
 use crate::transactions::TransactionCall;
 use crate::transport::member::GuestCall;
 use crate::transport::messages::{
-    EraseCall, ForkCall, HookMessage, QuotaCall, SnapshotCall, SqlCall,
+    EraseCall, ForkCall, HookMessage, MoveCall, QuotaCall, RemovalCall, SnapshotCall, SqlCall,
 };
 use crate::transport::sent::{Proto, SentContext};
 
@@ -74,6 +74,11 @@ pub(crate) enum Call {
     },
     /// Gives a subzone the rules above it, and returns the grants inside it.
     Inherit(Box<Inherited>),
+    /// Asks a zone's own leader to ensure that a subzone has the rules, or to send them `again`.
+    HandDown {
+        mount: u64,
+        again: bool,
+    },
     /// Returns the roles on the root directory that a split may have copied.
     RolesFromSplit,
     Reconcile {
@@ -82,10 +87,16 @@ pub(crate) enum Call {
     /// Fails if anything refers to the zone, and otherwise returns the references that it holds.
     PrepareDestroy,
     Fork(ForkCall),
-    /// Each of these two names the reference of the mount that it concerns.
+    /// Makes a subzone tell its parent if the grants inside it have changed.
+    ReportGrants,
+    /// Each of these four names the reference of the mount that it concerns.
+    FetchGrants(String),
+    Removal(String, RemovalCall),
     Quota(String, QuotaCall),
     Sql(String, SqlCall),
     Hook(Box<HookMessage>),
+    /// Wakes the automation that follows the named zone.
+    Wake(String),
     /// Returns the `SplitRecord` of the subzone that these mount points lead to.
     SubzoneSplit {
         via: Vec<u64>,
@@ -94,6 +105,7 @@ pub(crate) enum Call {
     Transaction(TransactionCall),
     Snapshot(Box<SnapshotCall>),
     Erase(SentContext, Box<EraseCall>),
+    Move(MoveCall),
     Mode(ModeCall),
     /// Delivers a message from another site to the zone's synchroniser.
     Synchronise {
@@ -151,7 +163,20 @@ impl Call {
     fn is_fenced_by_commit(&self) -> bool {
         match self {
             Self::Guest(call) => call.is_from_coordinator(),
-            call => matches!(call, Self::Transaction(TransactionCall::Finish { .. })),
+            Self::Snapshot(call) => matches!(**call, SnapshotCall::Add { .. }),
+            Self::Transaction(call) => matches!(
+                call,
+                TransactionCall::Finish { .. } | TransactionCall::Cut { .. }
+            ),
+            _ => false,
+        }
+    }
+
+    /// Returns whether a later commit checks the reply.
+    fn is_plan(&self) -> bool {
+        match self {
+            Self::Guest(call) => call.is_plan(),
+            call => matches!(call, Self::Transaction(TransactionCall::Cut { .. })),
         }
     }
 
@@ -195,11 +220,17 @@ impl Call {
             | Self::MountedZones { .. }
             | Self::Needs { .. }
             | Self::Hook(_)
+            | Self::Wake(_)
             | Self::SubzoneSplit { .. }
             | Self::ForgetGuests { .. }
             | Self::Inherit(_)
+            | Self::HandDown { .. }
+            | Self::ReportGrants
+            | Self::FetchGrants(_)
+            | Self::Removal(..)
             | Self::Quota(..)
             | Self::Sql(..)
+            | Self::Move(_)
             | Self::RolesFromSplit
             | Self::Snapshot(_)
             | Self::SplitOf { .. }
@@ -365,8 +396,7 @@ impl Site {
         Box::pin(run_to_completion(async move {
             // Replies come from memory, which is out of date on a node that has lost the zone.
             if call.is_fenced_by_commit() {
-                let is_plan = matches!(&call, Call::Guest(call) if call.is_plan());
-                return self.confirming(is_plan, self.execute(call)).await;
+                return self.confirming(call.is_plan(), self.execute(call)).await;
             }
             self.node.confirm_leadership().await?;
             self.execute(call).await
@@ -390,10 +420,15 @@ impl Site {
                 self.end_inheritance().await
             }),
             Call::Inherit(rules) => reply(self.inherit(*rules)),
+            Call::HandDown { mount, again } => reply(self.hand_down_for_follower(mount, again)),
             Call::RolesFromSplit => reply(state.shares.roles_from_split()),
             Call::ForgetGuests { home } => reply(self.forget_guests(home)),
+            Call::ReportGrants => reply(self.report_grants(false).map(Ok)),
+            Call::FetchGrants(reference) => reply(self.fetch_grants(reference)),
+            Call::Removal(reference, call) => reply(self.answer_removal_call(reference, call)),
             Call::Quota(reference, call) => self.answer_quota_call(reference, call).boxed(),
             Call::Sql(reference, call) => self.answer_sql_call(reference, call).boxed(),
+            Call::Wake(zone) => reply(ok(self.node.wake_automation(zone))),
             Call::Hook(message) => self.answer_hook_message(*message).boxed(),
             Call::SubzoneSplit { via } => reply(self.subzone_split(via)),
             Call::SetRole(change) => reply(self.change_role(change)),
@@ -411,6 +446,7 @@ impl Site {
                 reply(self.reconcile_zone(also_mounts).map(Proto).map(Ok))
             }
             Call::Transaction(call) => self.execute_transaction_call(call).boxed(),
+            Call::Move(call) => self.answer_move_call(call).boxed(),
             Call::Fork(call) => self.answer_fork_call(call).boxed(),
             Call::Snapshot(call) => self.execute_snapshot_call(*call).boxed(),
             Call::PrepareDestroy => reply(self.prepare_destroy()),

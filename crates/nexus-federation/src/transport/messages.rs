@@ -44,6 +44,8 @@ pub(crate) enum EraseCall {
     Plan(EraseScope, BTreeSet<u64>),
     FindOrigins(Vec<Traces>),
     Erase(ErasePart),
+    /// Says that a file was forgotten, and whether that was in the parent.
+    Forget(nexus_fs::EraseNotice, bool),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -123,4 +125,40 @@ pub(crate) enum PartChange {
     Probe,
     Update,
     Delete,
+}
+
+/// A call about the removal of the mount point that holds a reference.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum RemovalCall {
+    /// Asks a subzone whether it has no files.
+    IsEmpty,
+    /// Fails unless a subzone lets this guest remove all its files.
+    Permit(SentContext, Box<Claim>),
+    /// Asks whether a subfork has unmerged changes, apart from those of this session and these actors.
+    HasWork(Option<String>, Vec<String>),
+    /// Asks the parent whether the mount point has been removed. If so, `unmounts` makes that final.
+    IsRemoved { unmounts: bool },
+}
+
+/// A call about the files that move between zones. All can be repeated.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum MoveCall {
+    Describe(Vec<u64>),
+    /// Checks that the first inode, which has the others below it, can leave the zone.
+    CheckDirectory(Vec<u64>),
+    /// Returns this many unused inode numbers.
+    Reserve(usize),
+    SetRoles(Vec<(u64, Vec<String>)>),
+    /// Returns the inodes that the transactions among these operations have changed.
+    Changed(Vec<u64>),
+    /// Returns the last moment of a revision.
+    EndOf(u64),
+    /// Describes what has moved to or from a path since a time.
+    Since(String, i64),
+    Versions {
+        ino: u64,
+        at: u64,
+        below: u64,
+        limit: usize,
+    },
 }

@@ -336,7 +336,8 @@ pub fn is_well_formed_row(row: &Entry) -> bool {
     };
     match (&row.key[..], row.key.len()) {
         ([b'l', ..], 9) | ([b'L', ..], 13) => {
-            keys::last_number(&row.key) == revision && log_record(value).is_ok()
+            // A split writes the records of earlier revisions.
+            keys::last_number(&row.key) <= revision && log_record(value).is_ok()
         }
         ([b'w', b'p', ..], 10) => decode::<PartRecord>(value).is_ok(),
         _ => is_valid_with(ArchiveHash::Blake3) || is_valid_with(ArchiveHash::Sha256),

@@ -15,6 +15,7 @@ use crate::cleanup::deltas::Dependencies;
 use crate::cleanup::retention::Released;
 use crate::etag::Etag;
 use crate::forks::{in_part, part_of};
+use crate::history::handover::Handovers;
 use crate::history::log::ChangeKind;
 use crate::records::{self, DentryRecord, Ended, InodeRecord, kind_of, place};
 use crate::resolve::not_found;
@@ -28,12 +29,14 @@ use crate::{keys, path};
 mod across_zones;
 mod copies;
 mod finding;
+mod notices;
 mod permission;
 mod scrub;
 mod trees;
 
 pub use across_zones::{ErasePlan, EraseScope, Origins, Trace, Traces, never_existed};
 
+pub use notices::EraseNotice;
 use permission::Contributions;
 pub use trees::TreeErasure;
 
@@ -126,6 +129,7 @@ impl Session {
         let parts = parts(tx.view()).await?;
         let (mut erasure, mut seen) = (Erasure::default(), HashSet::new());
         let mut contributions = Contributions::default();
+        let was_split = !Handovers::of(tx.view()).await?.all.is_empty();
         let refused = |error: Error| error.with("path", path);
         while let Some((file, is_named)) = files.pop() {
             // An undo or a move has made this a separate, live file.
@@ -149,6 +153,12 @@ impl Session {
                 }
                 contributions.add(file, &states);
                 if ino == file {
+                    self.zone.retention.note_erasure(ino);
+                    if let Some((state, _)) = states.first().filter(|_| was_split) {
+                        tx.also(
+                            EraseNotice::new(ino, state.created, directories.is_some()).write(),
+                        );
+                    }
                     files.extend(earlier.into_iter().map(|earlier| (earlier, false)));
                     self.check_bounds(tx.view(), ino, &states, directories)
                         .await

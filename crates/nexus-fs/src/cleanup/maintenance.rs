@@ -9,7 +9,7 @@ mod gc;
 mod verify;
 
 pub(crate) use damage::{DAMAGED_MAX, DamageSearch, blobs_of, record_of};
-pub use duplicates::Duplicates;
+pub use duplicates::{Duplicates, SeenFiles};
 pub use gc::GcProgress;
 pub(crate) use gc::REQUESTS_AT_ONCE;
 pub use nexus_api::{GcReport, VerifyProgress};

@@ -276,10 +276,18 @@ pub fn decode_retention_policy(key: &[u8], value: Bytes) -> Result<RetentionPoli
 /// key without its tag.
 pub(crate) fn check_row(pattern: &[u8], value: &Bytes) -> Result<(), &'static str> {
     let pattern = std::str::from_utf8(pattern).map_err(|_| "a pattern that is not UTF-8")?;
-    check_pattern(pattern).map_err(|_| "an invalid retention pattern")?;
     let record = PolicyRecord::decode(value.clone());
     let record = record.map_err(|_| "a record that cannot be read")?;
-    let policy = record.into_policy(pattern.to_owned());
+    match record.inherited {
+        Some(all) if pattern == inherited::ROW => {
+            all.into_policies().iter().try_for_each(check_stored)
+        }
+        _ => check_stored(&record.into_policy(pattern.to_owned())),
+    }
+}
+
+fn check_stored(policy: &RetentionPolicy) -> Result<(), &'static str> {
+    check_pattern(&policy.pattern).map_err(|_| "an invalid retention pattern")?;
     let checked = check_limits(policy.limits).and(thinning::check(policy.keep));
     checked.map_err(|_| "invalid retention limits")
 }

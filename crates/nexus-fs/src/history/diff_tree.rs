@@ -161,8 +161,19 @@ impl Session {
                 .with("from", sides[OLD].at)
                 .with("to", sides[NEW].at));
             }
-            self.compare_sides(sides, options, way, InPlace::SamePath)
-                .await
+            let subzones = match old.0 == new.0 {
+                true => self.split_between([sides[OLD].at, sides[NEW].at]).await?,
+                false => Vec::new(),
+            };
+            let mut diff = self
+                .compare_sides(sides, options, way, InPlace::SamePath)
+                .await?;
+            diff.changes.retain(|it| {
+                !subzones
+                    .iter()
+                    .any(|top| crate::path::is_within(&it.path, top))
+            });
+            Ok(diff)
         })
     }
 

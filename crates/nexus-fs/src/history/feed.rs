@@ -133,6 +133,17 @@ impl Session {
         })
     }
 
+    /// Waits for a commit after a revision, and returns the newest revision. Unlike a feed, it does not
+    /// keep an idle zone open.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the metastore.
+    #[doc(hidden)]
+    pub async fn wait_for_commit(&self, after: Revision) -> Result<Revision> {
+        self.zone.metastore.changed(after).await
+    }
+
     fn check_zone(&self, zone: Option<&str>) -> Result<()> {
         let own = &self.caller.context.principal.zone;
         match zone {

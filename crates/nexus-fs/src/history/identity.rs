@@ -192,6 +192,25 @@ impl<'a> Identity<'a> {
         )
     }
 
+    /// Returns whether the commit `removal` took an inode's file to another zone of the tree or back,
+    /// or replaced it with a file from there.
+    pub(crate) async fn has_moved_on(&mut self, ino: u64, removal: Revision) -> Result<bool> {
+        let last = self.view.last_state(ino).await?.unwrap_or_default();
+        let heir = self
+            .view
+            .as_of(removal)
+            .dentry(last.parent, &last.name)
+            .await?;
+        if let Some((heir, _)) = heir.filter(|it| it.1 == removal)
+            && let Some(state) = self.view.last_state(heir.ino).await?
+            && state.arrival(heir.ino).is_some()
+        {
+            return Ok(true);
+        }
+        Ok(last.departure(ino).is_some()
+            || last.arrival(ino).is_some() && self.is_undo(removal).await?)
+    }
+
     async fn is_undo(&mut self, revision: Revision) -> Result<bool> {
         Ok(self
             .step(revision)

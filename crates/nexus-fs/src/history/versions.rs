@@ -17,6 +17,7 @@ use crate::types::{
 };
 
 mod deleted;
+mod moved;
 mod saves;
 mod states;
 

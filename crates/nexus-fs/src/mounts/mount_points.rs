@@ -156,6 +156,25 @@ impl Session {
         Ok(MountPoint { path, ino })
     }
 
+    /// Returns the path and the chain that a mount point has, or would have if its removal were undone.
+    /// Returns `None` if it is hidden from the caller, or its history is gone.
+    #[doc(hidden)]
+    pub async fn last_way_to(&self, point: Ino) -> Result<Option<(String, Vec<u64>)>> {
+        let view = self.zone.view(At::Latest).await?;
+        let Some((path, chain)) = view.last_path_of(point.0).await? else {
+            return Ok(None);
+        };
+        let is_visible = is_permitted(self.caller.permit(Action::Stat, &path, &chain).await)?;
+        Ok(is_visible.then_some((path, chain)))
+    }
+
+    /// Checks that roles and hooks would let the caller remove all files, as one directory.
+    #[doc(hidden)]
+    pub async fn permit_removal_of_zone(&self) -> Result<()> {
+        let tx = Tx::begin(&self.caller, 0);
+        tx.permit_removal_of_zone().await
+    }
+
     /// Checks that [`make_mount_point`](Self::make_mount_point) would succeed now.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! Moves a directory into another zone while it is in use, and leaves a mount point in its place.
 //!
-//! Only the present state moves. The directory is copied while it keeps changing. Then the zone's
+//! A subzone gets the history too. The directory is copied while it keeps changing. Then the zone's
 //! commits are paused, the differences are copied, and one commit replaces the directory.
 //!
 //! Inodes keep their numbers, by which FUSE mounts find them again.
@@ -17,6 +17,7 @@ use tokio::sync::OwnedRwLockWriteGuard;
 
 use crate::coordination::locks::LockQuery;
 use crate::files::handles::WritesPaused;
+use crate::history::handover::{Ancestry, Handover};
 use crate::history::log::ChangeKind;
 use crate::keys;
 use crate::mounts::mount_points::{check_plain, link_mount_point};
@@ -27,8 +28,10 @@ use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino};
 
 mod copying;
+mod history;
 
 use copying::Copied;
+use history::{History, Rename};
 
 /// The number of empty commits that are in flight while the new zone's revision is raised.
 const EMPTY_COMMITS_AT_ONCE: usize = 256;
@@ -40,9 +43,13 @@ pub struct Split {
     to: Session,
     top: u64,
     /// Returns the name that an owner or author has in the new zone.
-    rename: Box<dyn Fn(&str) -> String + Send + Sync>,
+    rename: Arc<Rename>,
+    /// `None` if only the present state moves.
+    history: Option<History>,
     /// What each path of the new zone was copied from.
     copied: BTreeMap<String, Copied>,
+    /// The path of the old zone in its tree, with which absolute links begin.
+    zone_path: String,
     /// The symbolic links that lead out of the directory.
     outward_links: Vec<String>,
     /// The files that were open for writing during the pause.
@@ -53,7 +60,7 @@ pub struct Split {
 
 /// A [`Split`] whose copy is complete. No file of the old zone changes while it exists.
 pub struct PausedSplit<'a> {
-    split: &'a Split,
+    split: &'a mut Split,
     _pause: OwnedRwLockWriteGuard<()>,
     _writes: WritesPaused,
     _unopened: Vec<crate::callbacks::Removal>,
@@ -101,12 +108,36 @@ impl Split {
             from,
             to,
             top: top.0,
-            rename: Box::new(rename),
+            rename: Arc::new(rename),
+            history: None,
             copied: BTreeMap::new(),
+            zone_path: String::new(),
             outward_links: Vec::new(),
             open_files: Vec::new(),
             first_new_ino: 0,
         }
+    }
+
+    /// Tells where the old zone is in its tree, if it is a subzone.
+    pub fn set_zone_path(&mut self, path: String) {
+        self.zone_path = path;
+    }
+
+    /// Makes the history move too, unless the zones hash their contents differently.
+    /// Call this first, and [`PausedSplit::complete_history`] last.
+    #[doc(hidden)]
+    pub async fn include_history(&mut self) {
+        let (old, new) = (Arc::clone(&self.from.zone), Arc::clone(&self.to.zone));
+        if old.content.algorithm() == new.content.algorithm() {
+            self.history = Some(History::new(old, self.top, new, Arc::clone(&self.rename)).await);
+        }
+    }
+
+    /// Returns the revision after which the history has moved, if it has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn history_from(&self) -> Option<u64> {
+        self.history.as_ref().map(|it| it.from)
     }
 
     /// Copies what has changed since the last call. It also raises the new zone's revision to that
@@ -127,6 +158,9 @@ impl Split {
         let commits = stream::iter(0..missing).map(empty_commit).boxed();
         let commits = commits.buffer_unordered(EMPTY_COMMITS_AT_ONCE);
         commits.try_for_each(|_| std::future::ready(Ok(()))).await?;
+        if let Some(history) = &mut self.history {
+            history.copy(revision).await?;
+        }
         self.to.sync().await?;
         Ok(revision)
     }
@@ -217,6 +251,13 @@ impl Split {
         &self.outward_links
     }
 
+    /// Returns the paths of the forks whose changes can no longer be merged into the directory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn forks(&self) -> &[String] {
+        self.history.as_ref().map_or(&[][..], |it| &it.forks[..])
+    }
+
     /// Returns the paths, in the new zone, of the files that were open for writing.
     #[doc(hidden)]
     #[must_use]
@@ -226,6 +267,37 @@ impl Split {
 }
 
 impl PausedSplit<'_> {
+    /// Copies the snapshots of the old zone, whose name is `zone`, and the rest of the history.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if a file was erased after it had been copied, and any error from the stores.
+    #[doc(hidden)]
+    pub async fn complete_history(&mut self, zone: &str) -> Result<()> {
+        match &mut self.split.history {
+            Some(history) => history.finish(zone).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns `None` unless the new zone has states of an inode, and otherwise whether it was deleted
+    /// in the directory.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the stores.
+    #[doc(hidden)]
+    pub async fn was_deleted(&self, ino: u64) -> Result<Option<bool>> {
+        if !self.split.history.as_ref().is_some_and(|it| it.has(ino)) {
+            return Ok(None);
+        }
+        let view = self.split.from.view(At::Latest).await?;
+        let is_inside = Ancestry::new(view)
+            .was_within(ino, self.split.top, self.revision.0)
+            .await?;
+        Ok(Some(is_inside && view.path_of(ino).await?.is_none()))
+    }
+
     /// Maps those inodes of the old zone that `wanted` accepts to their copies.
     ///
     /// # Errors
@@ -274,6 +346,7 @@ impl PausedSplit<'_> {
             top: split.top,
             point: ino.0,
             first_new_ino: split.first_new_ino,
+            history_from: split.history_from(),
             setting,
             operation,
         }));
@@ -290,6 +363,7 @@ impl PausedSplit<'_> {
 struct Replace {
     top: u64,
     point: u64,
+    history_from: Option<u64>,
     first_new_ino: u64,
     setting: Option<String>,
     operation: Option<&'static str>,
@@ -312,6 +386,9 @@ impl CustomStep for Replace {
         };
         // FUSE mounts recognise a split by this size.
         link_mount_point(tx, &path, self.point, record).await?.size = self.first_new_ino;
+        if let Some(from) = self.history_from {
+            tx.also(Handover::record(self.top, from));
+        }
         if let Some(name) = &self.setting {
             tx.also(Op::Delete(keys::setting(name)));
         }

@@ -37,6 +37,11 @@ const CHANGES_MAX: usize = 16_384;
 /// The number of the zone's rows read at a time.
 const PAGE: usize = 512;
 
+/// Returns whether a record ends the split that filled this zone, which logs no files.
+fn ends_split(record: &Record) -> bool {
+    record.changes.is_empty() && record.operation.as_deref() == Some(Record::SPLIT)
+}
+
 type Edits = BoxStream<'static, Result<Edit>>;
 
 #[derive(Clone)]
@@ -117,7 +122,7 @@ impl Projection {
     async fn since(&self, after: Revision, newest: Revision) -> Result<(Edits, Revision)> {
         let (records, until) = self.log(after, newest).await?;
         let floor = self.tree.oldest_readable();
-        if after < floor {
+        if after < floor || records.iter().any(ends_split) {
             return Ok((self.everything(newest), newest));
         }
         let touched = Touched::by(&records);

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 
+use crate::caller::LEADS_TO;
 use crate::compute::compute;
 use crate::history::versions::VersionAt;
 use crate::path;
@@ -66,53 +67,12 @@ impl Session {
         new: (&str, VersionAt),
         mode: DiffMode,
     ) -> Result<FileDiff> {
-        let sides = (self.side(&old).await, self.side(&new).await);
-        let (old_side, new_side) = match sides {
-            (Ok(None), Err(error)) | (Err(error), _) | (_, Err(error)) => return Err(error),
-            (Ok(None), Ok(None)) => return Err(nothing_to_compare(new.0)),
-            (Ok(old), Ok(new)) => (old, new),
-        };
-        let etag = |side: &Option<Side>| side.as_ref().map(|side| side.stat.etag);
-        let mut diff = FileDiff {
-            differs: etag(&old_side) != etag(&new_side),
-            old: old_side.as_ref().map(|side| side.stat.clone()),
-            new: new_side.as_ref().map(|side| side.stat.clone()),
-            text: String::new(),
-            added: 0,
-            removed: 0,
-            binary: None,
-        };
-        if !diff.differs {
-            return Ok(diff);
-        }
-        if let Some(size) = diff.too_large() {
-            if mode != DiffMode::Summary {
-                return Err(Error::limit(
-                    "cannot compare a file larger than 16 MiB; request a summary instead",
-                )
-                .with("size", size));
-            }
-            diff.binary = Some(BinaryDiff::default());
-            return Ok(diff);
-        }
-        let size = old_side
-            .iter()
-            .chain(&new_side)
-            .map(|side| side.stat.size)
-            .sum();
-        let load = || async {
-            Ok([
-                self.content_of(old_side.as_ref()).await?,
-                self.content_of(new_side.as_ref()).await?,
-            ])
-        };
-        let (contents, _reserved) = crate::resources::load_to_compare(size, load).await?;
-        let names = [label(&old, &diff.old), label(&new, &diff.new)];
-        compute(move || {
-            diff.tell(&contents, &names, mode);
-            diff
-        })
-        .await
+        let sides = [self.side(&old).await?, self.side(&new).await?];
+        let stats = sides
+            .each_ref()
+            .map(|side| side.as_ref().map(|it| it.stat.clone()));
+        let load = |side: usize| self.content_of(sides[side].as_ref());
+        FileDiff::between([old, new], stats, mode, load).await
     }
 
     /// Looks up one side of the comparison. Returns `None` if the path did not exist at that point.
@@ -129,9 +89,7 @@ impl Session {
                     stat,
                     record: inode.record.clone(),
                 })),
-                Err(error) if error.kind() == Kind::NotFound && error.fact("path").is_some() => {
-                    Ok(None)
-                }
+                Err(error) if FileDiff::is_absence(&error) => Ok(None),
                 Err(error) => Err(error),
             },
         }
@@ -152,6 +110,68 @@ struct Side {
 }
 
 impl FileDiff {
+    /// Returns whether the failure of a read means that one side has no file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_absence(error: &Error) -> bool {
+        error.kind() == Kind::NotFound
+            && error.fact("path").is_some()
+            && error.fact(LEADS_TO).is_none()
+    }
+
+    /// Compares the old side, 0, with the new one, 1. `load` returns the content of a side.
+    #[doc(hidden)]
+    pub async fn between<F: Future<Output = Result<Bytes>>>(
+        sides: [(&str, VersionAt); 2],
+        [old, new]: [Option<Stat>; 2],
+        mode: DiffMode,
+        load: impl Fn(usize) -> F,
+    ) -> Result<Self> {
+        if old.is_none() && new.is_none() {
+            return Err(nothing_to_compare(sides[1].0));
+        }
+        let size = old
+            .iter()
+            .chain(&new)
+            .map(|stat| stat.size)
+            .fold(0, u64::saturating_add);
+        let mut diff = Self {
+            differs: old.as_ref().map(|it| it.etag) != new.as_ref().map(|it| it.etag),
+            old,
+            new,
+            text: String::new(),
+            added: 0,
+            removed: 0,
+            binary: None,
+        };
+        if !diff.differs {
+            return Ok(diff);
+        }
+        if let Some(size) = diff.too_large() {
+            if mode != DiffMode::Summary {
+                return Err(Error::limit(
+                    "cannot compare a file larger than 16 MiB; request a summary instead",
+                )
+                .with("size", size));
+            }
+            diff.binary = Some(BinaryDiff::default());
+            return Ok(diff);
+        }
+        let both = || async { Ok([load(0).await?, load(1).await?]) };
+        let (contents, _reserved) = crate::resources::load_to_compare(size, both).await?;
+        // Two zones may use different hash algorithms.
+        diff.differs = contents[0] != contents[1] || diff.old.is_none() || diff.new.is_none();
+        if !diff.differs {
+            return Ok(diff);
+        }
+        let names = [label(&sides[0], &diff.old), label(&sides[1], &diff.new)];
+        compute(move || {
+            diff.tell(&contents, &names, mode);
+            diff
+        })
+        .await
+    }
+
     fn too_large(&self) -> Option<u64> {
         let sizes = [&self.old, &self.new].map(|stat| stat.as_ref().map_or(0, |stat| stat.size));
         sizes.into_iter().find(|size| *size > DIFF_BYTES_MAX)

@@ -20,6 +20,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use nexus_app::member::Link;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_placement::{NodeId, shown};
+use nexus_service_api::Principal;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -173,6 +174,12 @@ impl Link for Gateway {
                 .boxed(),
         );
         client
+    }
+
+    async fn authenticate_in_replica(&self, secret: &str) -> Option<Principal> {
+        let root = self.readers.reader(true)?.root;
+        root.services.gate.as_ref()?.pass().await.ok()?;
+        root.authenticate(secret).await.ok()
     }
 }
 

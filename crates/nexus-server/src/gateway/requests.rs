@@ -10,14 +10,15 @@ use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use http::{HeaderName, HeaderValue};
 use nexus_api::{LEADER_HEADER, MEMBER_HEADER, NODE_HEADER, ROOT_ZONE};
-use nexus_app::ConsistencyLevel;
 use nexus_app::member::{Entered, Patience, Route};
+use nexus_app::{ConsistencyLevel, Itinerary};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_placement::{NodeId, Version};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
+use super::relaying::{CROSSED, may_relay};
 use super::{Gateway, Lane, watches};
 use crate::console;
 use crate::front::{
@@ -166,13 +167,7 @@ impl Connection {
         if self.lane.is_none() && member.is_frozen(zone) && waits_for_mode(&request) {
             member.await_mode(zone).await;
         }
-        let (mut patience, mut may_follow) = (
-            Patience::default(),
-            // Only the leader has all that an S3 read may need, such as unfinished uploads.
-            class == RequestClass::Read
-                && self.lane.is_none()
-                && !crate::s3_request::is_s3(&request),
-        );
+        let (mut patience, mut may_follow) = (Patience::default(), hops == 0);
         loop {
             let next = match member.route(zone, level).await {
                 Ok(Route::Here(entered)) => {
@@ -182,11 +177,8 @@ impl Connection {
                 Ok(Route::At(node)) => Ok(node),
                 Err(error) => Err(error),
             };
-            if std::mem::take(&mut may_follow)
-                && member.may_follow(zone)
-                && let Some(reader) = self.gateway.readers.reader(true)
-            {
-                match Box::pin(reader.answer(request)).await {
+            if std::mem::take(&mut may_follow) && member.may_follow(zone) {
+                match self.serve_as_follower(zone, request, class).await {
                     Ok(answer) => return Ok(answer),
                     Err(unanswered) => request = *unanswered,
                 }
@@ -194,7 +186,7 @@ impl Connection {
             }
             let failure;
             (request, failure) = match next {
-                Ok(node) => match self.forward(node, request, class, hops + 1).await {
+                Ok(node) => match self.forward(zone, node, request, class, hops + 1).await {
                     Ok(answer) => return Ok(answer),
                     Err(unsent) => *unsent,
                 },
@@ -202,6 +194,27 @@ impl Connection {
             };
             patience.after(member, failure).await?;
         }
+    }
+
+    /// Serves a request with this member's replica of its zone, or returns it.
+    #[compile_once]
+    async fn serve_as_follower(
+        &self,
+        zone: &str,
+        request: Request,
+        class: RequestClass,
+    ) -> Result<Response, Box<Request>> {
+        let gateway = &self.gateway;
+        // Only the leader has all that an S3 read may need, such as unfinished uploads.
+        if class == RequestClass::Read && self.lane.is_none() && !crate::s3_request::is_s3(&request)
+        {
+            if let Some(reader) = gateway.readers.reader(true) {
+                return reader.answer(request).await;
+            }
+        } else if gateway.relays.is_worthwhile(zone) && may_relay(&request, class) {
+            return gateway.relay(zone, request).await;
+        }
+        Err(Box::new(request))
     }
 
     async fn serve(
@@ -217,16 +230,18 @@ impl Connection {
             Some(state) if state.follows() => level.through(),
             _ => level,
         };
-        let (answer, permit) = match open {
+        let has_mounts = zone
+            .services
+            .federation
+            .as_ref()
+            .is_some_and(|it| it.has_mounts());
+        let (itinerary, is_relayable) =
+            (Itinerary::default(), has_mounts && may_relay(&request, class));
+        let is_forwarded = self.lane.is_some() && request.headers().contains_key(FORWARDED);
+        let (mut answer, permit) = match open {
             Some(open) => {
-                permit
-                    .covering(serve_in_other(
-                        &self.gateway.common,
-                        open,
-                        request,
-                        Some(level),
-                    ))
-                    .await
+                let serving = serve_in_other(&self.gateway.common, open, request, Some(level));
+                permit.covering(itinerary.record(serving)).await
             }
             None => {
                 // The request has passed the barrier of one term, and must not be served in another.
@@ -234,9 +249,19 @@ impl Connection {
                 let root =
                     root.filter(|root| std::ptr::eq(&raw const root.app, &raw const zone.app));
                 let root = root.ok_or_else(leader_lost)?;
-                permit.covering(serve_in(&root, request, Some(level))).await
+                permit
+                    .covering(itinerary.record(serve_in(&root, request, Some(level))))
+                    .await
             }
         };
+        if let Some(destination) = itinerary.destination().filter(|_| is_relayable) {
+            self.gateway.name_leader(&destination, &mut answer);
+            if is_forwarded {
+                answer
+                    .headers_mut()
+                    .insert(CROSSED, HeaderValue::from_static("true"));
+            }
+        }
         // A download delays a move too. A watch does not, because it never ends.
         Ok(if class == RequestClass::Read {
             holding(answer, permit)
@@ -248,6 +273,7 @@ impl Connection {
     #[compile_once]
     async fn forward(
         &self,
+        zone: &str,
         node: NodeId,
         mut request: Request,
         class: RequestClass,
@@ -268,7 +294,11 @@ impl Connection {
             })))
         };
         let upstream = Arc::clone(self.upstreams.lock().entry(node).or_insert_with(new));
-        upstream.forward(request, class).await
+        let mut answer = upstream.forward(request, class).await?;
+        if answer.headers_mut().remove(CROSSED).is_some() {
+            self.gateway.relays.note(zone, true);
+        }
+        Ok(answer)
     }
 }
 

@@ -33,6 +33,13 @@ impl SplitRoles {
         inodes.collect()
     }
 
+    /// Drops the grants on a file that has left the directory, because revoking them would not reach its
+    /// earlier states in the new zone.
+    pub fn keep_only_barriers(&mut self, inode: u64) {
+        self.all
+            .retain(|it| it.object.inode() != Some(inode) || super::subzones::is_barrier(it));
+    }
+
     /// Returns the relationships of the files below the directory, each with its file's copy.
     fn below<'a>(
         &'a self,

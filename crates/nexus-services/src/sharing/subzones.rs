@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 
 use nexus_api::Role;
-use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_relations::{Change, EVERYONE, Filter, Object, Tuple};
 use nexus_service_api::{Context, guest};
@@ -26,7 +26,7 @@ pub(super) const fn inside(point: u64) -> u64 {
     INSIDE | point
 }
 
-fn is_barrier(tuple: &Tuple) -> bool {
+pub(super) fn is_barrier(tuple: &Tuple) -> bool {
     [STOP, Role::Denied.as_str()].contains(&&*tuple.relation)
 }
 
@@ -43,6 +43,17 @@ fn tuples_of(inode: u64, texts: &[String]) -> Result<Vec<Tuple>> {
 /// Returns the home of a role's holder, and its id there, if that is a zone of this cluster.
 fn holder_of(tuple: &Tuple) -> Option<(&str, &str)> {
     guest::split(&tuple.subject.object.id).filter(|(home, _)| !home.contains('.'))
+}
+
+/// Returns a role as another zone writes it on its root directory.
+fn abroad(tuple: &Tuple, rename: &dyn Fn(&str) -> String) -> Tuple {
+    let holder = &tuple.subject.object;
+    let subject = match &*holder.id {
+        _ if tuple.relation == STOP => Object::file(ROOT).into(),
+        EVERYONE => subject(GROUP, &rename(guest::EVERYONE)),
+        id => subject(&holder.kind, &rename(&unescaped(id))),
+    };
+    moved(tuple, ROOT, subject)
 }
 
 /// Returns a subzone's role as its parent `home` writes it. Administrators need none there, and everyone
@@ -90,16 +101,35 @@ impl Shares {
         if !in_force.iter().any(|tuple| tuple.relation == STOP) {
             tuples.push(role(Role::Editor, guest::EVERYONE));
         }
-        tuples.extend(in_force.iter().map(|tuple| {
-            let holder = &tuple.subject.object;
-            let subject = match &*holder.id {
-                _ if tuple.relation == STOP => Object::file(ROOT).into(),
-                EVERYONE => group(guest::EVERYONE),
-                id => subject(&holder.kind, &rename(&unescaped(id))),
-            };
-            moved(tuple, ROOT, subject)
-        }));
+        tuples.extend(in_force.iter().map(|tuple| abroad(tuple, rename)));
         Ok(texts_of(tuples))
+    }
+
+    /// Returns an inode's own roles for another zone. `rename` returns the id that a subject has there.
+    pub async fn roles_to_carry(
+        &self,
+        inode: u64,
+        rename: &(dyn Fn(&str) -> String + Sync),
+    ) -> Result<Vec<String>> {
+        let tuples = self.roles_on(inode).await?;
+        Ok(texts_of(
+            tuples.iter().map(|it| abroad(it, rename)).collect(),
+        ))
+    }
+
+    /// In the zone `home`, replaces the roles of an inode with [carried](Self::roles_to_carry) ones.
+    pub async fn set_carried_roles(&self, inode: u64, home: &str, roles: &[String]) -> Result<()> {
+        let mut new = Vec::new();
+        for tuple in tuples_of(inode, roles)? {
+            let here = at_home(home, &tuple, inode);
+            if here.is_empty() && holder_of(&tuple) != Some((home, guest::ADMINS)) {
+                return Err(Error::unsupported(
+                    "in its own zone, `+everyone` can only be a viewer; unshare that role first",
+                ));
+            }
+            new.extend(here);
+        }
+        self.replace(inode, self.roles_on(inode).await?, new).await
     }
 
     /// Returns the roles on the root directory that a split may have copied: a restriction, and those of
@@ -137,18 +167,26 @@ impl Shares {
         self.change_all(&Context::system(), changes).await
     }
 
-    /// In a subzone, returns a viewer's role for each guest that has a role below the root directory.
-    pub fn grants_below_root(&self) -> Result<Vec<String>> {
+    /// In a subzone, returns a viewer's role for each guest that has a role below the root directory,
+    /// and the inode of one such role for each.
+    pub async fn grants_below_root(&self) -> Result<(Vec<String>, Vec<u64>)> {
         let files = Filter {
             object_kind: Some("file"),
             ..Filter::default()
         };
-        let mut tuples = self.tuples_matching(&files)?;
-        tuples.retain(|it| {
-            it.object.inode() != Some(ROOT) && !is_barrier(it) && holder_of(it).is_some()
-        });
-        for tuple in &mut tuples {
+        let (mut tuples, mut inodes, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
+        for mut tuple in self.tuples_matching(&files)? {
+            let inode = tuple.object.inode().unwrap_or(ROOT);
+            if inode == ROOT || is_barrier(&tuple) || holder_of(&tuple).is_none() {
+                continue;
+            }
             (tuple.object, tuple.relation) = (Object::file(ROOT), Role::Viewer.as_str().to_owned());
+            let text = text_of(&tuple);
+            if !seen.contains(&text) && self.way_to_grant(inode).await?.is_some() {
+                seen.insert(text);
+                inodes.push(inode);
+                tuples.push(tuple);
+            }
         }
         let viewer = |id: String| {
             Tuple::new(
@@ -158,7 +196,17 @@ impl Shares {
             )
         };
         tuples.extend(self.group_that_enters().map(viewer));
-        Ok(texts_of(tuples))
+        Ok((texts_of(tuples), inodes))
+    }
+
+    /// Returns whether all inodes of some [grants](Self::grants_below_root) are still in the tree.
+    pub async fn are_in_tree(&self, inodes: &[u64]) -> Result<bool> {
+        for inode in inodes {
+            if self.way_to_grant(*inode).await?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// In the zone `home`, records the [grants](Self::grants_below_root) in the subzone at `point`.

@@ -1,5 +1,6 @@
 //! Wraps a zone's stores, so that the [`StorageMeter`] sees the changes of every feature, and so
-//! that every feature waits for a [prepared part](crate::prepared).
+//! that every feature waits for a [prepared part](crate::prepared) and sees [moved rows](crate::backdated) at
+//! their original revisions.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -18,6 +19,7 @@ use nexus_kernel::{
 use nexus_service_api::helpers::Scanner;
 
 use super::storage::{StorageMeter, Store};
+use crate::backdated::Backdated;
 use crate::prepared::Prepared;
 
 /// The number of rows that are read at a time to learn their sizes.
@@ -28,6 +30,7 @@ pub(crate) struct MeteredRows(
     pub Arc<dyn Metastore>,
     pub Arc<StorageMeter>,
     pub Arc<Prepared>,
+    pub Backdated,
 );
 
 impl MeteredRows {
@@ -96,24 +99,35 @@ impl MeteredRows {
 impl Metastore for MeteredRows {
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
         self.2.admit_read(|part| part.writes(key)).await?;
-        self.0.get(key, freshness).await
+        let mut value = self.0.get(key, freshness).await?;
+        self.3.show(key, value.as_mut());
+        Ok(value)
     }
 
     async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
         self.2
             .admit_read(|part| keys.iter().any(|key| part.writes(key)))
             .await?;
-        self.0.get_many(keys, freshness).await
+        let mut values = self.0.get_many(keys, freshness).await?;
+        for (key, value) in keys.iter().zip(&mut values) {
+            self.3.show(key, value.as_mut());
+        }
+        Ok(values)
     }
 
     async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
         self.2
             .admit_read(|part| part.writes_in(&scan.range))
             .await?;
-        self.0.scan(scan, freshness).await
+        let mut page = self.0.scan(scan, freshness).await?;
+        for entry in &mut page.entries {
+            self.3.show(&entry.key, Some(&mut entry.value));
+        }
+        Ok(page)
     }
 
-    async fn commit(&self, txn: Txn) -> Result<Commit> {
+    async fn commit(&self, mut txn: Txn) -> Result<Commit> {
+        self.3.translate(&*self.0, &mut txn.guards).await?;
         let _in_flight = self.2.admit_commit(&txn).await?;
         match self.1.is_on() {
             true => Box::pin(self.counted_commit(txn)).await,

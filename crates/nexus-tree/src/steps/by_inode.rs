@@ -157,8 +157,11 @@ async fn remove(tx: &mut Tx<'_>, at: &Child, directory: bool) -> Result<()> {
 }
 
 /// Refuses to remove a mount point, as Linux does, so that `rm -r` on a mount does not unmount it.
+/// That of a subzone is removed like a directory.
 async fn check_not_mounted(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<()> {
-    if !matches!(place.end, End::Found(dentry) if tx.tree().mounts.contains(dentry.ino)) {
+    let mounts = &tx.tree().mounts;
+    if !matches!(place.end, End::Found(it) if mounts.contains(it.ino) && !mounts.is_subzone(it.ino))
+    {
         return Ok(());
     }
     tx.permit(Action::Delete, place).await?;

@@ -30,12 +30,15 @@ pub(super) async fn copy(
 ) -> Result<u64> {
     let source = tx.resolve(from, true).await?;
     tx.permit(Action::Read, &source).await?;
+    // A copy between zones relies on this check coming before that of the target.
+    if matches!(source.end, End::Found(_)) {
+        tx.permit_below(Action::Read, &source).await?;
+    }
     let target = tx.resolve(to, true).await?;
     let found = matches!(target.end, End::Found(_));
     tx.permit(if found { Action::Write } else { Action::Create }, &target)
         .await?;
     let dentry = source.found()?;
-    tx.permit_below(Action::Read, &source).await?;
     tx.check_holds_no_mount(&source).await?;
     if options.replace == Replace::Exchange {
         return Err(Error::invalid(

@@ -124,6 +124,9 @@ pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
     if !made.is_empty() || is_forked(dir) && tx.tree().mounts.contains(dir) {
         return Ok(false);
     }
+    if tx.tree().mounts.is_subzone(dir) {
+        return tx.tree().mounts.files()?.is_empty(dir).await;
+    }
     let view = tx.view();
     // A listing skips whiteouts, and a fork's directory can have many.
     let more = if is_forked(dir) { FORKED_PAGE } else { 1 };

@@ -5,6 +5,7 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
 use serde::{Deserialize, Serialize};
 
+use super::moving::Move;
 use super::remove::{clear_metadata, remove_place};
 use super::{CustomStep, Step};
 use crate::errors::{exists, is_a_directory};
@@ -27,22 +28,26 @@ pub enum Transfer {
     },
 }
 
-struct Half(Transfer, Step);
+struct Half(Transfer, Step, Option<Move>);
 
 impl Transfer {
     /// Returns the step that applies a removal or a write as this half.
-    pub fn with(self, step: Step) -> Step {
-        Step::Custom(Box::new(Half(self, step)))
+    pub fn with(self, step: Step, moved: Option<Move>) -> Step {
+        Step::Custom(Box::new(Half(self, step, moved)))
     }
 }
 
 #[async_trait]
 impl CustomStep for Half {
     async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
+        let in_tree = self.2.as_ref().filter(|it| it.record.in_tree);
         match (self.0, &self.1) {
             (Transfer::Leaves { ino, revision }, Step::Remove { path, .. }) => {
                 check_unchanged(tx, path, ino, revision).await?;
-                self.1.apply(tx).await
+                match in_tree {
+                    Some(moved) => moved.leave(tx, path).await.map(|()| None),
+                    None => self.1.apply(tx).await,
+                }
             }
             (
                 Transfer::Arrives {
@@ -51,16 +56,23 @@ impl CustomStep for Half {
                     gid,
                     modified,
                 },
-                Step::Write { path, options, .. },
-            ) => {
-                make_room(
-                    tx,
+                Step::Write {
                     path,
-                    matches!(options.precondition, Precondition::Absent),
-                )
-                .await?;
-                let ino = self.1.apply(tx).await?.expect("a write leaves a file");
+                    content,
+                    options,
+                    ..
+                },
+            ) => {
+                let ino = if let Some(moved) = in_tree {
+                    moved.arrive(tx, path, content, options).await?
+                } else {
+                    let must_be_new = matches!(options.precondition, Precondition::Absent);
+                    make_room(tx, path, must_be_new).await?;
+                    self.1.apply(tx).await?.expect("a write leaves a file")
+                };
+                let moved_from = self.2.as_ref().map(|it| it.record_for(ino, tx));
                 let record = tx.inode_mut(ino).await?;
+                record.moved_from = moved_from;
                 (record.mode, record.uid, record.gid, record.modified) = (mode, uid, gid, modified);
                 Ok(Some(ino))
             }
@@ -86,7 +98,7 @@ async fn check_unchanged(tx: &mut Tx<'_>, path: &str, ino: u64, revision: u64) -
     Err(error.with("path", path).with(MAY_RESTART, true))
 }
 
-/// Prepares the destination. A file with one name stays, so that it keeps its versions and roles.
+/// Prepares a destination beyond a border. A file with one name stays, with its versions and roles.
 async fn make_room(tx: &mut Tx<'_>, path: &str, must_be_new: bool) -> Result<()> {
     let place = tx.resolve(path, false).await?;
     tx.permit(Action::Create, &place).await?;

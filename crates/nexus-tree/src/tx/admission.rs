@@ -16,7 +16,10 @@ impl Tx<'_> {
             .changes
             .iter()
             .filter_map(|change| {
-                let pending = pending(change)?;
+                let is_moved = self
+                    .loaded_inode(change.ino)
+                    .is_some_and(|it| it.moved_from.is_some());
+                let pending = pending(change, is_moved && self.is_new(change.ino))?;
                 (authorizer.guards(&pending) && !self.is_in_store(change)).then_some(pending)
             })
             .collect();
@@ -35,7 +38,7 @@ impl Tx<'_> {
     }
 }
 
-fn pending(change: &ChangeRecord) -> Option<PendingChange<'_>> {
+fn pending(change: &ChangeRecord, has_arrived: bool) -> Option<PendingChange<'_>> {
     use ChangeKind::*;
     let from = change.old_path.as_deref().unwrap_or_default();
     let effect = match ChangeKind::of_code(change.kind)? {
@@ -44,7 +47,7 @@ fn pending(change: &ChangeRecord) -> Option<PendingChange<'_>> {
         DirRestore => Effect::RestoresDirectory,
         DirRename => Effect::MovesDirectory(from),
         DirCopy => Effect::CopiesDirectory(from),
-        FileWrite if change.version <= 1 => Effect::PutsFile,
+        FileWrite if change.version <= 1 || has_arrived => Effect::PutsFile,
         FileRename | FileCopy | LinkCreate | SymlinkCreate => Effect::PutsFile,
         FileDelete | DirDelete => Effect::Removes,
         _ => Effect::Modifies,

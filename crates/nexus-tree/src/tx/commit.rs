@@ -71,6 +71,10 @@ impl Tx<'_> {
             Some(interceptor) => Box::pin(self.intercept(&**interceptor, durability)).await?,
             None => Vec::new(),
         };
+        let _removing = OptionFuture::from(unmounts.then(|| mounts.removals.read())).await;
+        if unmounts && !Box::pin(self.subzones_are_empty()).await? {
+            return Ok(None);
+        }
         let mut room = self.reserve_in_zone().await?;
         self.admit().await?;
         let Some(held) = self.carry_out().await? else {
@@ -379,6 +383,10 @@ impl CommitEffects {
             tree.cache.changed_time(revision, *dir);
         }
         for ino in &self.orphans {
+            let last = self.inodes.get(ino).and_then(|slot| slot.now.as_ref());
+            if last.is_some_and(|it| it.departure(*ino).is_some()) {
+                tree.hooks.left_zone(*ino);
+            }
             tree.hooks.lost_its_names(tree, *ino);
         }
         if self.moves_directory {

@@ -2,12 +2,15 @@
 
 use nexus_api::ZONE_MOUNT;
 use nexus_kernel::{Error, Result};
-use nexus_service_api::PrincipalKind;
+use nexus_service_api::{Action, PrincipalKind};
 
 use super::Tx;
 use crate::forks::is_forked;
+use crate::log::{RESTORE, UNDO};
+use crate::mounts::Authors;
 use crate::records::MOUNT;
 use crate::resolve::{End, ResolvedPath};
+use crate::types::Ino;
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
@@ -33,9 +36,8 @@ impl Tx<'_> {
         self.ignores_pause = true;
     }
 
-    /// Returns whether a mount point belongs to a fork. Refuses to remove it from a fork that stays,
-    /// because no merge could apply that.
-    async fn goes_with_its_fork(&self, chain: &[u64], removed: &[u64]) -> Result<bool> {
+    /// Refuses to remove a mount point from a fork that stays, because no merge could apply that.
+    async fn check_goes_with_its_fork(&self, chain: &[u64], removed: &[u64]) -> Result<()> {
         let point = chain.last().copied().unwrap_or_default();
         let root = self.view.part(point).await?.map(|part| part.root());
         let mut staying = chain.iter().take_while(|ino| !removed.contains(ino));
@@ -45,11 +47,10 @@ impl Tx<'_> {
                  in it, or the whole fork",
             ));
         }
-        Ok(is_forked(point))
+        Ok(())
     }
 
-    /// Removing a mount point unmounts it, which only an administrator may do, and only on purpose.
-    /// Returns whether the transaction removes one.
+    /// Returns whether the transaction removes a mount point, and checks that it may.
     pub(super) async fn check_unmounts(&self) -> Result<bool> {
         let changed = || self.dentries.values().filter(|slot| slot.is_changed());
         // A directory that is only renamed may still end up in a tree that is removed.
@@ -66,21 +67,80 @@ impl Tx<'_> {
             return Ok(false);
         }
         let mounts = self.view.mounts_in(&removed).await?;
-        if mounts.is_empty() {
-            return Ok(false);
+        for (_, chain) in &mounts {
+            let point = chain.last().copied().unwrap_or_default();
+            if let Some((operation, _)) = &self.operation {
+                self.check_operation_may_remove(operation, point).await?;
+            }
+            self.check_goes_with_its_fork(chain, &removed).await?;
+            self.permit_removal_of(point).await?;
         }
-        if self.operation.is_some() {
+        Ok(!mounts.is_empty())
+    }
+
+    /// Returns whether the subzones that are removed as empty directories still have no files.
+    pub(super) async fn subzones_are_empty(&self) -> Result<bool> {
+        let mounts = &self.tree().mounts;
+        for point in &self.empty {
+            if mounts.is_subzone(*point) && !mounts.files()?.is_empty(*point).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Keeps an undo, a merge or the like from removing files that it has not examined.
+    async fn check_operation_may_remove(&self, operation: &str, point: u64) -> Result<()> {
+        let (mounts, nobody) = (&self.tree().mounts, Authors::default());
+        let is_allowed = if is_forked(point) {
+            // An undo has looked for the work of others when it was planned.
+            operation == UNDO || !mounts.files()?.has_work(point, &nobody).await?
+        } else if mounts.is_subzone(point) {
+            operation == RESTORE || mounts.files()?.is_empty(point).await?
+        } else {
             return Err(Error::conflict(
                 "this would remove a mount of another zone; unmount it first with `nexus zones \
-                 unmount` (or remove its fork with `nexus rm -r`), or limit the request to other paths",
+                 unmount`, or limit the request to other paths",
             ));
+        };
+        if is_allowed {
+            return Ok(());
         }
-        let mut are_of_forks = true;
-        for (_, chain) in &mounts {
-            are_of_forks &= self.goes_with_its_fork(chain, &removed).await?;
+        Err(Error::conflict(
+            "this would remove a directory that has files in another zone; remove it first with \
+             `nexus rm -r`, or limit the request to other paths",
+        ))
+    }
+
+    /// Checks that the caller could remove all files of this zone, as one directory.
+    pub async fn permit_removal_of_zone(&self) -> Result<()> {
+        let (caller, root) = (self.caller, [Ino::ROOT.0]);
+        // The zone above decides about the name.
+        caller.permit(Action::Write, "/", &root).await?;
+        caller.permit_below(Action::Delete, "/", &root).await?;
+        for (_, chain) in self.view.mounts_in(&root).await? {
+            self.permit_removal_of(chain.last().copied().unwrap_or_default())
+                .await?;
         }
-        if are_of_forks {
-            return Ok(true);
+        if let Some(interceptor) = caller.interceptor(false) {
+            let mut intent = caller.intent("delete", "/", 0);
+            intent.is_of_a_tree = true;
+            interceptor.before(intent).await?;
+        }
+        Ok(())
+    }
+
+    /// A subzone decides for itself. Any other zone is unmounted, which takes an administrator.
+    async fn permit_removal_of(&self, point: u64) -> Result<()> {
+        let mounts = &self.tree().mounts;
+        if is_forked(point) {
+            return Ok(());
+        }
+        if mounts.is_subzone(point) {
+            return mounts
+                .files()?
+                .permit_removal(&self.caller.context, point)
+                .await;
         }
         let is_agent = self.caller.context.principal.kind == PrincipalKind::Agent;
         if is_agent || self.caller.administer().await.is_err() {
@@ -89,6 +149,6 @@ impl Tx<'_> {
                  remove the other entries, or ask for the zone to be unmounted",
             ));
         }
-        Ok(true)
+        Ok(())
     }
 }

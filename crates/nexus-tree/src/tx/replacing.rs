@@ -5,7 +5,7 @@
 use nexus_kernel::Result;
 
 use super::Tx;
-use crate::records::Replaced;
+use crate::records::{MoveRecord, Replaced};
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
@@ -21,7 +21,7 @@ impl Tx<'_> {
 
     /// Describes a file as a predecessor. The file must have been read. Returns `None` if it has no
     /// history before this transaction.
-    fn as_replaced(&self, ino: u64) -> Option<Replaced> {
+    pub(crate) fn as_replaced(&self, ino: u64) -> Option<Replaced> {
         let slot = self.inodes.get(&ino)?;
         let now = slot.now.as_ref()?;
         match &slot.base {
@@ -31,6 +31,15 @@ impl Tx<'_> {
                 Some(Replaced::new(ino, was, *since))
             }
             _ => now.follows,
+        }
+    }
+
+    /// Records in the last state of a removed inode that its file continues in another zone.
+    pub(crate) fn note_departure(&mut self, record: Box<MoveRecord>) {
+        if let Some(slot) = self.inodes.get_mut(&record.of)
+            && let Some(last) = slot.now.as_mut().or(slot.base.as_mut().map(|it| &mut it.0))
+        {
+            last.moved_to = Some(record);
         }
     }
 

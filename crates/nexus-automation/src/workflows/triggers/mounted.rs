@@ -5,17 +5,18 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use async_trait::async_trait;
+use nexus_api::path::{below, join};
 use nexus_fs::{Change, ProgressEdits, Record};
-use nexus_kernel::Result;
+use nexus_kernel::{Result, Revision};
 use serde_json::{Value, json};
 
 use super::Triggers;
 use super::backlogs::has_room;
 use crate::causes;
 use crate::context::ZoneContext;
-use crate::mounts::{Marked, MountFeeds, Reading, Subscriber};
+use crate::mounts::{Marked, MountFeeds, Reading, Subscriber, mounts_in};
 use crate::sandbox_forks::fork_of;
-use crate::tree::parsed;
+use crate::tree::{Question, parsed};
 use crate::workflows::arrivals::{Arrivals, Logged};
 use crate::workflows::catalog::Enabled;
 use crate::workflows::ledger::OpenRuns;
@@ -91,9 +92,23 @@ impl Subscriber for Enabled {
                 change,
             };
             if let Some(tree) = logged.tree(workflow) {
+                reading.note_arrival(&tree.path);
+                // A mount's own reader passes on its files.
+                let points = mounts_in(reading.zone()?).await?;
+                if points
+                    .iter()
+                    .any(|(it, _)| it.via.last() == Some(&tree.ino.0))
+                {
+                    continue;
+                }
+                let rest = reading
+                    .path_at(record)
+                    .and_then(|top| below(&tree.path, top));
+                let inside = join("/", rest.unwrap_or_default());
                 while !reading.has_passed(record, change) {
+                    let (at, cursor) = ((&*inside, record.revision), reading.place.cursor.clone());
                     let (mut files, next) =
-                        trees::mounted_page(reading, workflow, record, tree).await?;
+                        trees::mounted_page(reading, workflow, (record, tree), at, cursor).await?;
                     files.retain(|file| logged.reports(workflow, &file.path));
                     let events = events_of(self, reading, record, &files).await?;
                     reading.emit(record, change, next, events).await?;
@@ -107,6 +122,24 @@ impl Subscriber for Enabled {
             }
         }
         Ok(())
+    }
+
+    async fn arrived(
+        &self,
+        reading: &Reading,
+        record: &Record,
+        tree: &Change,
+        cursor: Option<String>,
+    ) -> Result<(Vec<Value>, Option<String>)> {
+        let workflow = &self.definition;
+        if trees::kind_for_files(workflow, record, tree.kind, &tree.path).is_none() {
+            return Ok((Vec::new(), None));
+        }
+        let then = reading.ask(Question::Start(Some(record.time.0))).await?;
+        let at = ("/", Revision(parsed(then)?));
+        let (files, next) =
+            trees::mounted_page(reading, workflow, (record, tree), at, cursor).await?;
+        Ok((events_of(self, reading, record, &files).await?, next))
     }
 }
 

@@ -47,7 +47,16 @@ impl Triggers {
             .clone()
             .filter(|(of, _)| *of == position)
             .map(|(_, cursor)| cursor);
-        if self.visible(enabled, record, tree).await?.is_some() {
+        // The readers of the mounts in the directory pass on their files.
+        let mounted = self
+            .mounted
+            .iter()
+            .find(|it| it.enabled.how.id == enabled.how.id);
+        if let (Some(mounted), None) = (mounted, &cursor) {
+            mounted.feeds.note_arrival(&tree.path);
+        }
+        let is_mount = self.context.zone.mount_points().contains(tree.ino.0);
+        if !is_mount && self.visible(enabled, record, tree).await?.is_some() {
             // Listing as the owner could pass over any number of hidden entries in one page.
             let system = self.context.system();
             let (changes, next) = trees::page(&system, workflow, (record, tree), cursor).await?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use nexus_api::At;
-use nexus_dispatch::requests::InBucket;
+use nexus_dispatch::requests::{InBucket, RemoveDirectory};
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
@@ -129,6 +129,35 @@ impl Router {
             }
         }
         Ok(DeletedObjects(results, commit))
+    }
+
+    /// Removes a bucket that is a subzone like a directory, once it has no versions left.
+    pub(super) async fn delete_bucket(
+        &self,
+        caller: &Caller,
+        sent: InBucket<DeleteBucket>,
+    ) -> Result<()> {
+        let found = self.mount_on(&caller.context, &sent.bucket, true).await?;
+        if !found.is_some_and(|(point, rest)| rest == "/" && point.mount.is_subzone()) {
+            return self.in_one_zone(caller, sent).await;
+        }
+        let first = InBucket {
+            bucket: sent.bucket.clone(),
+            request: ListObjects {
+                versions: true,
+                limit: 1,
+                ..ListObjects::default()
+            },
+        };
+        if !self.in_one_zone(caller, first).await?.entries.is_empty() {
+            return Err(Error::not_empty(
+                "the bucket is not empty; delete its objects and versions first",
+            ));
+        }
+        let (path, recursive) = (sent.bucket, false);
+        self.in_one_zone(caller, RemoveDirectory { path, recursive })
+            .await
+            .map(drop)
     }
 
     pub(super) async fn list_multiparts(

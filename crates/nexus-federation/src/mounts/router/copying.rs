@@ -13,6 +13,8 @@ use super::Router;
 
 /// The maximum number of entries in a tree that one request copies between zones.
 const ENTRIES_MAX: usize = 100_000;
+/// The name of a copy that is only tried.
+const TRIAL: &str = ".nexus-trial";
 
 /// Compares the rules before and after. No mount rewrites a warning, so a guest gets the names of its own
 /// zone, and only the last name of the path.
@@ -89,6 +91,37 @@ impl Router {
         warning(who, [before, after], to)
     }
 
+    /// Works like [`new_readers`](Self::new_readers), for an entry that takes its own roles along.
+    pub(crate) async fn new_readers_in_tree(
+        &self,
+        who: &Context,
+        from: &str,
+        to: &str,
+    ) -> Option<String> {
+        let directory = &to[..to.trim_end_matches('/').rfind('/')?.max(1)];
+        let (before, mut after) = (
+            self.rules_for(who, from).await,
+            self.rules_for(who, directory).await,
+        );
+        if let (Some(before), Some(after)) = (&before, &mut after) {
+            let is_link = |it: &Grant| it.subject.starts_with("link:");
+            if before.restricted_at.as_ref() == Some(&before.path) {
+                after.restricted_at = Some(to.to_owned());
+                after
+                    .grants
+                    .retain(|it| it.role == Role::Denied || is_link(it));
+            }
+            let own = before
+                .grants
+                .iter()
+                .filter(|it| it.path == before.path && !is_link(it));
+            after.grants.extend(own.cloned());
+        }
+        let warning = warning(who, [before, after], to)?;
+        let (readers, _) = warning.rsplit_once(", because")?;
+        Some(format!("{readers}; use `nexus undo --last` to revert this"))
+    }
+
     /// Returns the access rules of a path, or of the nearest directory above it that exists.
     async fn rules_for(&self, who: &Context, mut path: &str) -> Option<Sharing> {
         loop {
@@ -134,20 +167,70 @@ impl Router {
         .await
     }
 
-    async fn copy_tree(&self, who: &Context, copy: &Copy, mode: u32) -> Result<Changed> {
-        if is_within(&copy.to, copy.from.trim_end_matches('/')) {
-            return Err(Error::invalid("a directory cannot be copied into itself")
-                .with("from", &copy.from)
-                .with("to", &copy.to));
-        }
+    /// Refuses a directory of which a part is hidden from the caller. Each zone is asked for a copy of its
+    /// part with an invalid option, which it notices only after that check.
+    async fn check_reads_all(&self, who: &Context, top: &str) -> Result<()> {
         // Unlike a listing, this fails if only a part of the directory is shared with the caller.
-        let path = copy.from.clone();
+        let path = top.to_owned();
         if let Err(error) = self.call(who, ask!(GetTags { path })).await
             && error.kind() == Kind::PermissionDenied
         {
             return Err(error);
         }
-        let entries = self.whole_tree(who, &copy.from).await?;
+        if self
+            .mount_on(who, top, true)
+            .await?
+            .is_some_and(|it| !it.0.mount.is_subzone())
+        {
+            return Ok(());
+        }
+        let mut parts = self
+            .paths_below(who, top.to_owned(), MountFilter::Subzones)
+            .await?;
+        parts.push(nexus_fs::normalize(top)?.to_owned());
+        let caller = Caller::new(who.clone());
+        for from in parts {
+            let to = join(&from, TRIAL);
+            if let Err(error) = self
+                .in_one_zone(
+                    &caller,
+                    ask!(Copy {
+                        from,
+                        to,
+                        replace: Replace::Exchange
+                    }),
+                )
+                .await
+                && error.kind() == Kind::PermissionDenied
+                && error
+                    .fact("path")
+                    .is_some_and(|path| !path.ends_with(TRIAL))
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    async fn copy_tree(&self, who: &Context, copy: &Copy, mode: u32) -> Result<Changed> {
+        self.check_reads_all(who, &copy.from).await?;
+        if is_within(&copy.to, copy.from.trim_end_matches('/')) {
+            return Err(
+                match self
+                    .check_write(who, copy.to.clone(), WriteOptions::default())
+                    .await
+                {
+                    Err(refusal) if refusal.kind() == Kind::PermissionDenied => refusal,
+                    _ => Error::invalid("a directory cannot be copied into itself")
+                        .with("from", &copy.from)
+                        .with("to", &copy.to),
+                },
+            );
+        }
+        let Some((from, entries)) = self.whole_tree(who, &copy.from, ENTRIES_MAX).await? else {
+            let message = "the tree is too large to copy between zones at once; copy it in parts";
+            return Err(Error::limit(message).with("entries_max", ENTRIES_MAX));
+        };
         let top = ask!(MakeDirectory {
             path: copy.to.clone(),
             mode: Some(mode),
@@ -157,13 +240,6 @@ impl Router {
         changed
             .warnings
             .extend(self.new_readers(who, &copy.from, &copy.to).await);
-        // A symbolic link in `from` is resolved in the paths of the listing.
-        let from = entries
-            .first()
-            .and_then(|first| first.path.rsplit_once('/'));
-        let from = from
-            .map(|(directory, _)| directory.to_owned())
-            .unwrap_or_default();
         let last = entries.len();
         let target = self.mount_on(who, &copy.to, true).await?;
         let may_fail_over = target.is_some_and(|(point, _)| point.may_leave_node());
@@ -209,9 +285,14 @@ impl Router {
     }
 
     /// Lists a tree before anything is copied, because another mount may lead from the copy back
-    /// into it.
-    async fn whole_tree(&self, who: &Context, path: &str) -> Result<Vec<DirEntry>> {
-        let (mut entries, mut cursor) = (Vec::new(), None);
+    /// into it. Returns its resolved path too, or `None` if it has more than `most` entries.
+    pub(crate) async fn whole_tree(
+        &self,
+        who: &Context,
+        path: &str,
+        most: usize,
+    ) -> Result<Option<(String, Vec<DirEntry>)>> {
+        let (mut entries, mut cursor) = (Vec::<DirEntry>::new(), None);
         loop {
             let list = ask!(ListDirectory {
                 path: path.to_owned(),
@@ -224,15 +305,14 @@ impl Router {
                 return Err(incomplete(&page.unreachable, "nothing was copied"));
             }
             entries.extend(page.entries);
-            if entries.len() > ENTRIES_MAX {
-                return Err(Error::limit(
-                    "the tree is too large to copy between zones at once; copy it in parts",
-                )
-                .with("entries_max", ENTRIES_MAX));
+            if entries.len() > most {
+                return Ok(None);
             }
             cursor = page.next;
             if cursor.is_none() {
-                return Ok(entries);
+                let first = entries.first().and_then(|it| it.path.rsplit_once('/'));
+                let top = first.map(|it| it.0.to_owned()).unwrap_or_default();
+                return Ok(Some((top, entries)));
             }
         }
     }
@@ -281,12 +361,16 @@ impl Router {
         }
     }
 
-    /// A zone resolves an absolute link from its own root. A target inside the same mount is
+    /// A zone resolves an absolute link from its own root. A target beyond the same border is
     /// therefore stored as a relative one, which means the same file in every tree.
     pub(super) async fn symlink(&self, caller: &Caller, mut link: MakeSymlink) -> Result<Changed> {
         let located = self.mount_on(&caller.context, &link.path, false).await?;
         if let Some((point, rest)) = located
-            && let Some(inside) = below(&link.target, &point.path)
+            && !point.mount.is_subzone()
+            && let Some(inside) = below(
+                &link.target,
+                &caller.context.principal.placement().in_tree(&point.path),
+            )
             && let Some((directory, _)) = rest.rsplit_once('/')
         {
             link.target = relative(directory, inside);

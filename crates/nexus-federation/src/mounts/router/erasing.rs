@@ -1,7 +1,7 @@
 //! Erases a path in a tree of several zones.
 //!
-//! The whole erasure is planned first. Files are recognised in other zones by their contents, so their
-//! origins are erased before them, and an interrupted erasure can be repeated.
+//! The whole erasure is planned first. A file is found through its path, so its inodes in other zones
+//! are erased before it, and an interrupted erasure can be repeated.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use std::sync::Arc;
 use nexus_api::path::is_within;
 use nexus_api::{ErasePath, EraseReport, ROOT_ZONE};
 use nexus_dispatch::{AnyRequest, Caller};
-use nexus_fs::TreeErasure;
 use nexus_fs::{ErasePlan, EraseScope, Origins, Trace, Traces, never_existed};
+use nexus_fs::{TreeErasure, across_zones};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal};
@@ -54,15 +54,40 @@ impl Zone {
         path
     }
 
-    fn traces(&self, other: &str, files: &[Trace]) -> Traces {
-        let split = self.neighbours.mounts.iter().find_map(|(path, mount)| {
+    /// Returns the removed subzones, each with its part of a path. They still have their files.
+    fn removed_subzones(&self, path: Option<&String>) -> Vec<Entry> {
+        Vec::from_iter(self.neighbours.removed.iter().map(|(point, mount)| {
+            Entry {
+                name: mount.label().unwrap_or_default(),
+                reference: Some(mount.reference.clone()),
+                at: self.outward(point.clone()),
+                path: path
+                    .cloned()
+                    .and_then(|mut path| match is_within(point, &path) {
+                        true => Some("/".to_owned()),
+                        false => rebase(&mut path, point, "/").then_some(path),
+                    }),
+                erases: self.entry.erases,
+            }
+        }))
+    }
+
+    fn traces(&self, other: &str, files: &[Trace], plan: &Plan) -> Traces {
+        let mut mounts = self
+            .neighbours
+            .mounts
+            .iter()
+            .chain(&self.neighbours.removed);
+        let split = mounts.find_map(|(path, mount)| {
             let split = mount
                 .split
                 .filter(|_| mount.label().as_deref() == Some(other))?;
             Some((path.clone(), split.former, split.revision))
         });
+        let times = plan.zones.iter().map(|it| it.neighbours.renumbered_until);
         Traces {
             split,
+            renumbered_until: times.max().unwrap_or(0),
             files: files.to_vec(),
         }
     }
@@ -76,8 +101,12 @@ struct Plan {
     zones: Vec<Arc<Zone>>,
     steps: Vec<(Arc<Zone>, EraseScope)>,
     files: BTreeSet<FileId>,
-    /// The last size of each file that continues as a file of another zone.
-    origins: BTreeMap<FileId, u64>,
+    /// The file of each inode that was found through another zone.
+    origins: BTreeMap<FileId, across_zones::FileId>,
+    /// The contents that have been counted for each file.
+    counted: BTreeMap<across_zones::FileId, BTreeSet<Vec<u8>>>,
+    /// The files, versions and bytes that several zones count.
+    repeated: [u64; 3],
     copies: BTreeMap<FileId, String>,
     /// The copies that exist or are kept.
     heirs: BTreeMap<FileId, Trace>,
@@ -195,6 +224,8 @@ impl Erasure {
             plan.steps.clear();
             plan.files.clear();
             plan.origins.clear();
+            plan.counted.clear();
+            plan.repeated = [0; 3];
             plan.former_paths.clear();
             plan.since = None;
             self.find_files(&mut plan, steps.clone()).await?;
@@ -234,22 +265,25 @@ impl Erasure {
         }
         let (staying, known) = (Vec::from_iter(staying), plan.kept.len());
         for zone in &plan.zones {
-            for ino in self.origins_in(zone, &staying).await?.files.into_keys() {
-                let id = (zone.entry.name.clone(), ino);
-                if !plan.origins.contains_key(&id) {
-                    plan.kept.insert(id);
-                }
+            let found = self.origins_in(plan, zone, &staying).await?;
+            for ino in found.files.into_keys() {
+                plan.kept.insert((zone.entry.name.clone(), ino));
             }
         }
         Ok(plan.kept.len() > known)
     }
 
-    /// Returns what a zone has of those files that belong to other zones.
-    async fn origins_in(&self, zone: &Zone, traces: &[(String, Vec<Trace>)]) -> Result<Origins> {
+    /// Returns what a zone has of some files.
+    async fn origins_in(
+        &self,
+        plan: &Plan,
+        zone: &Zone,
+        traces: &[(String, Vec<Trace>)],
+    ) -> Result<Origins> {
         let (name, mut foreign) = (&zone.entry.name, Vec::new());
         for (other, files) in traces {
-            if other != name && !files.is_empty() {
-                foreign.push(zone.traces(other, files));
+            if !files.is_empty() {
+                foreign.push(zone.traces(other, files, plan));
             }
         }
         if foreign.is_empty() {
@@ -321,6 +355,7 @@ impl Erasure {
             .extend(scope.map(|scope| (Arc::clone(zone), scope)));
         plan.unsearched
             .extend(zone.neighbours.holders.iter().cloned());
+        next.extend(zone.removed_subzones(path.as_ref()));
         next.extend(self.holders_to_search(zone));
         Ok(next)
     }
@@ -362,7 +397,9 @@ impl Erasure {
     ) -> Result<Vec<(Arc<Zone>, EraseScope)>> {
         let mut steps = Vec::new();
         for zone in &plan.zones {
-            let (name, mut found) = (&zone.entry.name, self.origins_in(zone, traces).await?);
+            let name = &zone.entry.name;
+            let foreign = Vec::from_iter(traces.iter().filter(|it| it.0 != *name).cloned());
+            let mut found = self.origins_in(plan, zone, &foreign).await?;
             for (ino, exists, trace) in found.heirs {
                 let id = (name.clone(), ino);
                 if exists || plan.kept.contains(&id) {
@@ -370,11 +407,11 @@ impl Erasure {
                 }
             }
             let mut files = Vec::new();
-            for (ino, (path, size)) in found.files {
+            for (ino, (path, file)) in found.files {
                 let id = (name.clone(), ino);
                 if !zone.entry.erases {
                     found.copies.insert(ino, path);
-                } else if plan.origins.insert(id.clone(), size).is_none()
+                } else if plan.origins.insert(id.clone(), file).is_none()
                     && !plan.files.contains(&id)
                 {
                     files.push((ino, path));
@@ -437,7 +474,12 @@ impl Plan {
         let (name, mut traces) = (&zone.entry.name, Vec::new());
         for (ino, trace) in found.files {
             self.since = Some(trace.created.min(self.since.unwrap_or(i64::MAX)));
-            traces.extend(self.files.insert((name.clone(), ino)).then_some(trace));
+            let id = (name.clone(), ino);
+            let file = self.origins.get(&id).copied().unwrap_or(trace.file);
+            if self.files.insert(id) {
+                self.count(file, &trace);
+                traces.push(trace);
+            }
         }
         self.former_paths.extend(
             found
@@ -454,6 +496,17 @@ impl Plan {
             self.steps.push((zone, scope));
         }
         traces
+    }
+
+    fn count(&mut self, file: across_zones::FileId, trace: &Trace) {
+        let [files, versions, bytes] = &mut self.repeated;
+        *files += u64::from(self.counted.contains_key(&file));
+        let counted = self.counted.entry(file).or_default();
+        for (_, size) in trace.contents.iter().filter(|it| counted.contains(&it.0)) {
+            *versions += 1;
+            *bytes += size;
+        }
+        counted.extend(trace.contents.iter().map(|it| it.0.clone()));
     }
 
     /// Returns the paths that the files have had below a zone's mounts, as that zone writes them.
@@ -497,12 +550,10 @@ impl Plan {
 
     fn into_report(mut self) -> EraseReport {
         let mut report = std::mem::take(&mut self.report);
-        // A file and the version with which it moved were counted in both zones.
-        for size in self.origins.values() {
-            report.files = report.files.saturating_sub(1);
-            report.versions = report.versions.saturating_sub(u64::from(*size > 0));
-            report.bytes = report.bytes.saturating_sub(*size);
-        }
+        let [files, versions, bytes] = self.repeated;
+        report.files = report.files.saturating_sub(files);
+        report.versions = report.versions.saturating_sub(versions);
+        report.bytes = report.bytes.saturating_sub(bytes);
         let unsearched = self.unsearched.iter().filter(|name| !self.has_zone(name));
         let unsearched = Vec::from_iter(unsearched.map(String::as_str)).join(", ");
         if !unsearched.is_empty() {

@@ -5,10 +5,11 @@ use std::any::TypeId;
 use futures::FutureExt;
 use nexus_api::*;
 use nexus_dispatch::requests::{
-    BeginUpload, ContinueUpload, FindLinkTarget, FindMissingGlobBase, InBucket, Watch,
+    BeginUpload, ContinueUpload, FindLinkTarget, FindMissingGlobBase, InBucket, OpenFile, ReadFile,
+    Watch,
 };
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Items};
-use nexus_types::objects::{DeleteObjects, ListMultiparts, ListObjects};
+use nexus_types::objects::{DeleteBucket, DeleteObjects, ListMultiparts, ListObjects};
 
 use super::{Router, homes};
 use crate::transactions::{BatchPart, LocateZones};
@@ -65,8 +66,13 @@ handlers! {
     RemoveRetention => remove_retention,
     RunRetention => run_retention,
     AskSql => sql,
-    Undo => undo,
-    Restore => restore,
+    Undo => undo_with_moves,
+    Restore => restore_with_points,
+    ListVersions => versions,
+    ListSaves => saves,
+    OpenFile => open_file,
+    ReadFile => read_file,
+    Rollback => rollback,
     CreateSnapshot => create_snapshot,
     ListSnapshots => list_snapshots,
     GetSnapshot => get_snapshot,
@@ -78,6 +84,9 @@ handlers! {
     ReviewSession => review_session,
     ListActivity => list_activity,
     ListDeleted => list_deleted,
+    FindDuplicates => duplicates,
+    MeasureStorage => storage_usage,
+    DiffFiles => diff_files,
     DiffTrees => diff_trees,
     Sync => sync,
     Watch => watch,
@@ -87,6 +96,7 @@ handlers! {
     BeginUpload => begin_upload,
     ContinueUpload => continue_upload,
     InBucket<ListObjects> => list_objects,
+    InBucket<DeleteBucket> => delete_bucket,
     InBucket<DeleteObjects> => delete_objects,
     InBucket<ListMultiparts> => list_multiparts,
 }

@@ -4,6 +4,7 @@
 use futures::{FutureExt, StreamExt, stream};
 use nexus_api::path::is_within;
 use nexus_api::{AddHook, At, Hook, ListHooks, ListMounts, MountFilter, RemoveHook, StatPath, ask};
+use nexus_dispatch::crossing::promptly;
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
 use nexus_fs::Intent;
 use nexus_kernel::{Error, Kind, Result};
@@ -11,13 +12,10 @@ use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
 use super::Router;
-use super::merging::is_closed;
+use super::merging::{ZONES_AT_ONCE, is_closed};
 use crate::mounts::globs;
-use crate::mounts::rules::promptly;
 use crate::mounts::space::Point;
 use crate::records::Target;
-
-const ZONES_AT_ONCE: usize = 16;
 
 async fn list_beyond(who: Context, point: Point) -> (Point, Result<AnyAnswer>) {
     let request = AnyRequest::new(ListHooks::default());
@@ -87,7 +85,7 @@ impl Router {
             .into_iter()
             .find(|(_, hook)| hook.name == request.name);
         match (found, self.left_out.take().pop()) {
-            (Some((point, _)), _) => point.call(&caller.context, request).await,
+            (Some((point, _)), _) => self.call_at(&point, &caller.context, request).await,
             (None, None) => Err(missing),
             (None, Some(path)) => Err(Error::unavailable(
                 "the hook may be in a mounted zone that does not answer; see `nexus zones mounts`",

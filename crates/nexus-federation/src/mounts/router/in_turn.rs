@@ -91,7 +91,7 @@ impl Router {
             let (path, cursor) = there.position();
             *path = Some("/".to_owned());
             *cursor = (ino == first && !inner.is_empty()).then(|| inner.to_owned());
-            match point.call(who, there).await {
+            match self.call_at(point, who, there).await {
                 Ok(found) => page = found,
                 Err(error) if is_closed(&error) => continue,
                 Err(error) => {

@@ -5,6 +5,7 @@ use nexus_api::path::{below, join};
 use nexus_api::{
     At, EntryPage, ListDirectory, ListMounts, MeasureUsage, MountFilter, Usage, ZoneMount, ask,
 };
+use nexus_dispatch::crossing::promptly;
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_fs::ListOptions;
 use nexus_fs::outages::{incomplete, keep_passed};
@@ -140,7 +141,10 @@ impl Router {
         let at = at_below(&request.at);
         for point in self.below(who, &request.path, &request.at).await?.1 {
             let (path, at) = ("/".to_owned(), at.clone());
-            let more = match point.call(who, ask!(MeasureUsage { path, at })).await {
+            let more = match self
+                .call_at(&point, who, ask!(MeasureUsage { path, at }))
+                .await
+            {
                 Ok(more) => more,
                 Err(error) if is_closed(&error) => continue,
                 Err(error) => return Err(incomplete(&[point.path], error.message())),
@@ -206,7 +210,7 @@ async fn describe(who: Context, point: Point, only: MountFilter) -> Vec<ZoneMoun
     };
     let inside = match only {
         MountFilter::All => inside.await,
-        _ => crate::mounts::rules::promptly(inside).await,
+        _ => promptly(inside).await,
     };
     let inside = inside.unwrap_or_else(|error: Error| {
         // A subzone that does not answer stands for the borders in it.

@@ -6,6 +6,7 @@ use nexus_api::{
     ListMemoryDirectories, MemoryDirectories, MemoryGraph, MemoryScope, MountFilter, Recall,
     RegisterMemories, StatPath, UnregisterMemories, ask,
 };
+use nexus_dispatch::crossing::promptly;
 use nexus_dispatch::requests::{ForgetFormer, LocateMemory};
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_kernel::{Error, Kind, Result, Revision};
@@ -15,7 +16,6 @@ use nexus_service_api::{Context, PrincipalKind, Rights};
 use super::Router;
 use super::homes::knows_home;
 use super::merging::is_closed;
-use crate::mounts::rules::promptly;
 use crate::mounts::space::Point;
 
 #[compile_once]
@@ -39,7 +39,7 @@ impl Router {
         if let Some(path) = former {
             let (system, erase) = (
                 Caller::new(Context::system()),
-                AnyRequest::new(ForgetFormer(path)),
+                AnyRequest::new(ForgetFormer::Path(path)),
             );
             self.space
                 .own()
@@ -62,6 +62,20 @@ impl Router {
             point.site.state.files(&Context::system()),
             join(&point.path, &rest[1..]),
         );
+        if point
+            .before_split(who, &At::revision(Revision(split.revision)))
+            .await?
+            .is_some()
+        {
+            // The subzone has the history, and will send a notice.
+            if who.principal.rights != Rights::Admin
+                && let Ok(stat) = point.call(who, ask!(StatPath { path: rest })).await
+                && files.earlier_contents(stat.ino, stat.created.0).await? == Some(false)
+            {
+                return Err(only_for_administrators(&path));
+            }
+            return Ok(None);
+        }
         let owner = match files
             .lstat(&path, nexus_fs::At::Revision(Revision(split.revision)))
             .await
@@ -86,11 +100,7 @@ impl Router {
         }
         // The refusal must not reveal a hidden memory.
         point.call(who, ask!(StatPath { path: rest })).await?;
-        Err(Error::denied(
-            "this memory has a history from before its directory was split off; remove it with \
-             `nexus rm`, or ask an administrator to forget it",
-        )
-        .with("path", path))
+        Err(only_for_administrators(&path))
     }
 
     /// Beyond a border the caller has another name, so this zone cannot tell the paths of its memories.
@@ -303,6 +313,14 @@ impl Router {
         all.directories.extend(changed.directories);
         Ok(sorted(all))
     }
+}
+
+fn only_for_administrators(path: &str) -> Error {
+    Error::denied(
+        "this memory has a history from before its directory was split off; remove it with \
+         `nexus rm`, or ask an administrator to forget it",
+    )
+    .with("path", path)
 }
 
 /// Refuses a memory that is older than a split but had another path then, because its history would stay.

@@ -6,13 +6,14 @@ use async_stream::try_stream;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use nexus_dispatch::crossing::is_inaccessible;
 use nexus_fs::outages::Outages;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::NOT_SEARCHED;
 use tokio::sync::mpsc::{self, Receiver};
 
 /// The number of mounted zones that are asked at the same time.
-pub(super) const ZONES_AT_ONCE: usize = 8;
+pub(crate) const ZONES_AT_ONCE: usize = 8;
 /// The number of results that a zone may produce before its turn.
 const RESULTS_AHEAD: usize = 64;
 
@@ -23,8 +24,8 @@ pub(super) type Part<T> = (String, BoxFuture<'static, Result<Results<T>>>);
 
 /// Returns whether a walk leaves out a mounted zone without comment: the caller may not enter it, or
 /// it did not exist at the requested time.
-pub(super) fn is_closed(error: &Error) -> bool {
-    matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound)
+pub(crate) fn is_closed(error: &Error) -> bool {
+    is_inaccessible(error)
         && error.fact(NOT_SEARCHED).is_none()
         && error.fact("store").is_none()
         && error.fact("snapshot").is_none()

@@ -1,5 +1,6 @@
-//! Warns that a removal has unmounted zones.
+//! Warns that a removal has unmounted zones, and finds the subzones that were removed.
 
+use nexus_api::path::is_within;
 use nexus_api::quoting::shell_word;
 use nexus_api::{At, Batch, BatchChanged, BatchStep, Changed, Remove};
 use nexus_dispatch::Caller;
@@ -45,6 +46,16 @@ impl Router {
         Ok(done)
     }
 
+    /// Returns the removed subzones that were at or below a path. They still have its history.
+    pub(super) async fn removed_below(&self, who: &Context, path: &str) -> Result<Vec<Point>> {
+        if self.space.is_composed() || self.mount_on(who, path, true).await?.is_some() {
+            return Ok(Vec::new());
+        }
+        let mut points = self.space.site().removed_points(who).await?;
+        points.retain(|point| is_within(&point.path, path));
+        Ok(points)
+    }
+
     /// Returns this zone's mount points at or below a path.
     async fn points_in(&self, who: &Context, path: &str) -> Result<Vec<Point>> {
         Ok(match self.mount_on(who, path, true).await? {
@@ -55,8 +66,8 @@ impl Router {
 
     async fn warn_of_unmounts(&self, who: &Context, points: Vec<Point>, changed: &mut Changed) {
         for Point { mount, path, .. } in points {
-            // The path may have been a symbolic link.
-            if self.space.point(who, mount.ino).await.is_ok() {
+            // An undo brings a subzone back, and the path may have been a symbolic link.
+            if mount.is_subzone() || self.space.point(who, mount.ino).await.is_ok() {
                 continue;
             }
             if mount.is_subfork() {

@@ -11,7 +11,7 @@ use nexus_service_api::Context;
 
 use super::{Router, check_fences};
 use crate::mounts::mapping::rebase;
-use crate::mounts::space::Point;
+use crate::mounts::space::{Point, at_beyond};
 
 const BEFORE_SPLIT: &str = "this directory became a zone after that point, so its files cannot be \
     restored in place; copy them back with `nexus export --at` and `nexus import`";
@@ -27,6 +27,13 @@ struct Step {
 }
 
 impl Step {
+    fn below(point: Point, whole: &Restore, paths: Vec<String>, at: At) -> Self {
+        let (point, mut restore) = (Some(point), whole.clone());
+        (restore.path, restore.paths, restore.at) = ("/".to_owned(), paths, at);
+        restore.kept_mounts.clear();
+        Self { point, restore }
+    }
+
     fn path(&self) -> &str {
         self.point
             .as_ref()
@@ -35,7 +42,7 @@ impl Step {
 }
 
 /// Returns the selected paths as they are if the restored directory is at `top`.
-fn paths_at(restore: &Restore, top: &str) -> Result<Vec<String>> {
+pub(super) fn paths_at(restore: &Restore, top: &str) -> Result<Vec<String>> {
     let directory = normalize(&restore.path)?;
     let moved = |named: &String| {
         let whole = if named.starts_with('/') {
@@ -73,11 +80,20 @@ impl Router {
         mut restore: Restore,
     ) -> Result<UndoReport> {
         let (who, when) = (&caller.context, When::try_from(&restore.at)?);
-        if let Some((point, rest)) = self
+        let mut inside = self
             .space
             .locate(who, &restore.path, &restore.at, true)
-            .await?
+            .await?;
+        if inside.is_none()
+            && let Some((point, rest)) = self.mount_on(who, &restore.path, true).await?
         {
+            if let Some(at) = point.in_place_at(who, &restore.at).await? {
+                (restore.at, inside) = (at, Some((point, rest)));
+            } else if self.was_directory(who, &point, &when).await {
+                return Err(Error::conflict(BEFORE_SPLIT).with(ZONE_MOUNT, point.path));
+            }
+        }
+        if let Some((point, rest)) = inside {
             restore.paths = paths_at(&restore, &rest)?;
             restore.path = rest;
             return self
@@ -90,11 +106,6 @@ impl Router {
                 )
                 .await;
         }
-        if let Some((point, _)) = self.mount_on(who, &restore.path, true).await?
-            && self.was_directory(who, &point, &when).await
-        {
-            return Err(Error::conflict(BEFORE_SPLIT).with(ZONE_MOUNT, point.path));
-        }
         check_fences(who)?;
         let top = restore.path.clone();
         let (mut steps, remaining) = self.plan_restore(who, restore, &when).await?;
@@ -106,7 +117,10 @@ impl Router {
         if let (When::Ago(age), true) = (when, steps.len() > 1) {
             // An age would mean a later moment in each zone.
             let time = self.space.site().state.clock.now().plus_nanos(-nanos(age));
-            for step in &mut steps {
+            for step in steps
+                .iter_mut()
+                .filter(|it| at_beyond(&it.restore.at).is_some())
+            {
                 step.restore.at = format_rfc3339(time).into();
             }
         }
@@ -146,31 +160,30 @@ impl Router {
                 .await
                 .is_ok_and(|it| it.target.is_some())
         {
-            return Ok((
-                vec![Step {
-                    point: None,
-                    restore: own,
-                }],
-                remaining,
-            ));
+            let (point, restore) = (None, own);
+            return Ok((vec![Step { point, restore }], remaining));
         }
         let chosen = paths_at(&own, &top)?;
         (own.path, own.paths) = (top, chosen.clone());
         for point in now {
-            if selected_in(&point, &chosen).is_none()
-                || then.iter().any(|it| it.mount.ino == point.mount.ino)
-            {
+            let is_new = then.iter().all(|it| it.mount.ino != point.mount.ino);
+            let Some(paths) = selected_in(&point, &chosen).filter(|_| is_new) else {
                 continue;
-            }
+            };
             own.paths.retain(|path| !is_within(path, &point.path));
-            if self.was_directory(who, &point, when).await {
+            if let Some(at) = point.in_place_at(who, &own.at).await? {
+                own.kept_mounts.push(point.mount.ino);
+                steps.push(Step::below(point, &own, paths, at));
+            } else if self.was_directory(who, &point, when).await {
                 own.kept_mounts.push(point.mount.ino);
                 remaining.push(UndoRemainder {
                     path: Some(point.path),
                     cause: "zone".to_owned(),
                     message: BEFORE_SPLIT.to_owned(),
                 });
-            } else {
+            } else if !point.mount.is_subfork()
+                || files.lstat(&point.path, when.clone()).await.is_ok()
+            {
                 self.left_out.extend([point.path]);
             }
         }
@@ -181,13 +194,7 @@ impl Router {
             own.paths
                 .retain(|path| below(path, &point.path).is_none_or(str::is_empty));
             if point.mount.is_subzone() || own.cross_mounts && !point.mount.read_only {
-                let mut restore = own.clone();
-                (restore.path, restore.paths) = ("/".to_owned(), paths);
-                restore.kept_mounts.clear();
-                steps.push(Step {
-                    point: Some(point),
-                    restore,
-                });
+                steps.push(Step::below(point, &own, paths, own.at.clone()));
             } else {
                 self.left_out.extend([point.path]);
             }

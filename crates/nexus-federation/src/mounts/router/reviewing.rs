@@ -12,6 +12,7 @@ use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
 use nexus_fs::At as When;
 use nexus_kernel::{Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
+use nexus_service_api::Context;
 
 use super::merging::is_closed;
 use super::{Route, Router};
@@ -52,6 +53,15 @@ impl Router {
                 true => subzones.push((point, "/".to_owned())),
                 false => self.left_out.extend([point.path]),
             }
+        }
+        Ok(subzones)
+    }
+
+    /// Like [`subzones_to_review`](Self::subzones_to_review), with those that have been removed.
+    async fn subzones_with_history(&self, caller: &Caller, path: &str) -> Result<Vec<Subzone>> {
+        let mut subzones = self.subzones_to_review(caller, path).await?;
+        for point in self.removed_below(&caller.context, path).await? {
+            subzones.push((point, "/".to_owned()));
         }
         Ok(subzones)
     }
@@ -100,13 +110,13 @@ impl Router {
         request: ReviewSession,
     ) -> Result<SessionReview> {
         let subzones = self
-            .subzones_to_review(caller, request.path_prefix.as_deref().unwrap_or("/"))
+            .subzones_with_history(caller, request.path_prefix.as_deref().unwrap_or("/"))
             .await?;
         let own = AnyRequest::new(request.clone());
         if subzones.is_empty() || request.session.is_none() {
             return Ok(self.part(self.review_one_zone(caller, own).await?));
         }
-        // This zone also has the work from before each split.
+        // This zone also has the moves across each later border.
         let mut whole: Result<SessionReview> = match self.space.own().dispatch(caller, own).await {
             Err(error) if error.kind() != Kind::NotFound => return Err(error),
             answer => answer.map(AnyAnswer::into_inner),
@@ -144,7 +154,7 @@ impl Router {
     ) -> Result<ActivityPage> {
         let top = request.path_prefix.clone();
         let subzones = self
-            .subzones_to_review(caller, top.as_deref().unwrap_or("/"))
+            .subzones_with_history(caller, top.as_deref().unwrap_or("/"))
             .await?;
         if subzones.is_empty()
             || request.since.is_some()
@@ -177,7 +187,8 @@ impl Router {
             {
                 let mut page: ActivityPage = self.part(answer);
                 let copied = point.mount.split.map_or(0, |it| it.copied_until);
-                page.sessions.retain(|it| it.last_revision.0 > copied);
+                page.sessions
+                    .retain(|it| it.last_revision.0 > copied || !it.actor.starts_with("system:"));
                 if top.as_ref().is_some_and(|top| is_within(top, &point.path)) {
                     revision = page.revision;
                 }
@@ -208,7 +219,7 @@ impl Router {
         caller: &Caller,
         mut request: ListDeleted,
     ) -> Result<DeletionPage> {
-        let subzones = self.subzones_to_review(caller, &request.path).await?;
+        let subzones = self.subzones_with_history(caller, &request.path).await?;
         if subzones.is_empty()
             || request
                 .cursor
@@ -251,12 +262,22 @@ impl Router {
         request: DiffTrees,
     ) -> Result<TreeDiffPage> {
         let (who, now) = (&caller.context, self.space.site().state.clock.now());
-        let times = time_of(&request.from, now).zip(time_of(&request.to, now));
+        let is_one_path = request
+            .to_path
+            .as_ref()
+            .is_none_or(|it| *it == request.path);
+        if is_one_path && let Some((point, rest)) = self.mount_on(who, &request.path, true).await? {
+            let mut there = request.clone();
+            if across_split(who, &point, &mut there).await?.contains(&true) {
+                (there.path, there.to_path) = (rest, None);
+                return Ok(self.part(point.dispatch(caller, AnyRequest::new(there)).await?));
+            }
+        }
+        // A revision is valid in the subzones that were split off after it.
+        let from = time_of(&request.from, now).unwrap_or_default();
+        let times = time_of(&request.to, now).map(|to| (from, to));
         let is_joined = times.is_some()
-            && request
-                .to_path
-                .as_ref()
-                .is_none_or(|path| *path == request.path)
+            && is_one_path
             && !request
                 .cursor
                 .as_deref()
@@ -304,16 +325,20 @@ impl Router {
         for (point, path) in subzones {
             (request.path, request.to_path) = (path, None);
             let is_same = |it: &Point| it.mount.ino == point.mount.ino && it.path == point.path;
-            if !(old.iter().any(is_same) && new.iter().any(is_same)) {
+            let mut there = request.clone();
+            let [was_old, was_new] = across_split(who, &point, &mut there).await?;
+            if was_old && was_new
+                || !((was_old || old.iter().any(is_same)) && (was_new || new.iter().any(is_same)))
+            {
                 // Unless both times precede its split, the subzone was made or moved since one of them.
                 let is_later = point
                     .mount
                     .split
                     .is_some_and(|it| it.revision >= from.0.max(to.0));
                 self.left_out.extend((!is_later).then_some(point.path));
-            } else if cursor.resume(point.mount.ino, &mut request.cursor)
+            } else if cursor.resume(point.mount.ino, &mut there.cursor)
                 && let Some(answer) = self
-                    .review_in(caller, &point, AnyRequest::new(request.clone()))
+                    .review_in(caller, &point, AnyRequest::new(there))
                     .await?
             {
                 let page: TreeDiffPage = self.part(answer);
@@ -339,6 +364,18 @@ impl Router {
             next,
         })
     }
+}
+
+/// Rewrites those points of a comparison that precede a subzone's split, and returns which they are.
+#[compile_once]
+async fn across_split(who: &Context, point: &Point, request: &mut DiffTrees) -> Result<[bool; 2]> {
+    let mut precedes = [false; 2];
+    for (side, at) in [(0, &mut request.from), (1, &mut request.to)] {
+        if let Some(revision) = point.in_place_at(who, at).await? {
+            (*at, precedes[side]) = (revision, true);
+        }
+    }
+    Ok(precedes)
 }
 
 /// Returns the time that a point names, in nanoseconds, unless it is a revision. A snapshot needs none,

@@ -28,8 +28,13 @@ impl Router {
         caller: &Caller,
         request: impl Request,
     ) -> Result<Sharing> {
-        self.change_any_roles(caller, AnyRequest::new(request))
+        let sharing = self
+            .change_any_roles(caller, AnyRequest::new(request))
+            .await?;
+        self.share_with_origins(&sharing.path)
             .await
+            .map_err(Error::outcome_unknown)?;
+        Ok(sharing)
     }
 }
 

@@ -115,7 +115,7 @@ impl Router {
         self.name_excluded(who, &start, &glob.at).await?;
         if let Some((point, rest)) = self.space.locate(who, &start, &glob.at, true).await? {
             (glob.path, glob.pattern) = ("/".to_owned(), globs::within(&rest, &remainder));
-            return point.call(who, Items(glob)).await;
+            return self.call_at(&point, who, Items(glob)).await;
         }
         let own = self.in_one_zone(caller, Items(glob.clone())).await?;
         let (top, mut points) = self.below(who, &start, &glob.at).await?;
@@ -198,8 +198,9 @@ impl Router {
         let path: fn(&GrepMatch) -> &str = |found| &found.path;
         if let Some((point, rest)) = located {
             inner.path = rest;
-            let (_, results) = part(who, point, Items(inner), &filter, path);
-            return Ok(results.await?.take(matches_max).boxed());
+            let results = self.call_at(&point, who, Items(inner)).await?;
+            let matches = move |found: &GrepMatch| std::future::ready(filter.matches(&found.path));
+            return Ok(results.try_filter(matches).take(matches_max).boxed());
         }
         points.retain(|point| {
             filter.may_match_below(point) && !(grep.ignore && is_hidden(point, &top))
@@ -264,7 +265,7 @@ impl Router {
         (search.path, search.at) = (Some("/".to_owned()), at_below(&search.at));
         let asked = points
             .iter()
-            .map(|point| point.call(who, search.clone()).boxed());
+            .map(|point| self.call_at(point, who, search.clone()).boxed());
         let asked = stream::iter(asked.collect::<Vec<_>>()).buffered(ZONES_AT_ONCE);
         let mut others: Vec<_> = asked.collect().await;
         prefer_phrases(others.iter_mut().flatten().chain([&mut answer]).collect());

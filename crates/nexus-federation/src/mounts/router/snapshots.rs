@@ -4,8 +4,9 @@ use futures::{FutureExt, StreamExt, stream};
 use nexus_api::path::is_within;
 use nexus_api::{
     At, CreateSnapshot, DeleteSnapshot, GetSnapshot, ListSnapshots, MountFilter, NewSnapshot,
-    Snapshot, SnapshotPage, StatPath, UpdateSnapshot, ZONE_MOUNT, ask, convert,
+    Snapshot, SnapshotPage, StatPath, UpdateSnapshot, WriteOptions, ZONE_MOUNT, ask, convert,
 };
+use nexus_dispatch::crossing::promptly;
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
@@ -14,7 +15,6 @@ use nexus_services::task::run_to_completion;
 
 use super::merging::{ZONES_AT_ONCE, is_closed};
 use super::{Route, Router};
-use crate::mounts::rules::promptly;
 use crate::mounts::space::{Point, at_beyond, snapshot_name};
 use crate::records::Target;
 use crate::transport::messages::PartChange;
@@ -146,14 +146,18 @@ impl Router {
             _ if self.space.is_composed() => false,
             Route::Through(point) => {
                 let path = path.to_owned();
-                point.mount.is_subzone() && self.call(who, ask!(StatPath { path })).await.is_ok()
+                match self.call(who, ask!(StatPath { path })).await {
+                    Ok(stat) if stat.is_dir() => point.mount.is_subzone(),
+                    Err(error) if !is_absent(&error) => return Err(error),
+                    // The mounted zone refuses the path.
+                    _ => return Ok(()),
+                }
             }
-            _ => site
-                .state
-                .files(who)
-                .check_snapshot(path, NewSnapshot::default())
-                .await
-                .is_ok(),
+            _ => {
+                let files = site.state.files(who);
+                files.check_snapshot(path, NewSnapshot::default()).await?;
+                true
+            }
         };
         let mut points = self.all_points(who).await?;
         points.retain(|point| !matches!(point.mount.target, Target::Peer(_)));
@@ -162,6 +166,15 @@ impl Router {
             && !(counts_hidden && site.is_snapshot_name_taken(name).await?)
         {
             return Ok(());
+        }
+        // Only a caller who may write there learns that the name is taken.
+        if matches!(route, Route::Through(_))
+            && let Err(refusal) = self
+                .check_write(who, path.to_owned(), WriteOptions::default())
+                .await
+            && refusal.kind() == Kind::PermissionDenied
+        {
+            return Err(Error::denied(refusal.message().to_owned()).with("path", path));
         }
         Err(
             Error::already_exists("a snapshot with this name already exists; choose another name")

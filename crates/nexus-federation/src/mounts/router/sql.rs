@@ -9,14 +9,16 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::join_all;
 use nexus_api::{AskSql, SqlAnswer, SqlValue, ask};
+use nexus_dispatch::crossing::promptly;
 use nexus_dispatch::{AnyRequest, Caller};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use nexus_service_api::guest::mount_ended;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::MutexGuard;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Router;
 use super::merging::ZONES_AT_ONCE;
@@ -28,13 +30,16 @@ use crate::transport::calls::{Call, encode, unreadable};
 use crate::transport::messages::SqlCall;
 use crate::transport::sent::Proto;
 
-/// The tables that include mounted zones, each with the column by which it is read in pages.
-const JOINED: [(&str, &str); 5] = [
-    ("files", "path"),
-    ("metadata", "path"),
-    ("tags", "path"),
-    ("operations", "revision"),
-    ("versions", "revision"),
+/// A table, the column by which it is read in pages, and the columns that order the rows with one value of it.
+type Table = (&'static str, &'static str, &'static str);
+
+/// The tables that include mounted zones.
+const JOINED: [Table; 5] = [
+    ("files", "path", "inode"),
+    ("metadata", "path", "key"),
+    ("tags", "path", "tag"),
+    ("operations", "revision", "sequence"),
+    ("versions", "revision", "inode, version, path"),
 ];
 /// The tables that have only the zone's own rows.
 const NOT_JOINED: [&str; 4] = ["snapshots", "grants", "relationships", "memberships"];
@@ -105,7 +110,7 @@ impl Site {
 struct Fetcher {
     site: Site,
     query: AskSql,
-    tables: Vec<(&'static str, &'static str)>,
+    tables: Vec<Table>,
     may_cross_borders: bool,
     bytes: AtomicUsize,
 }
@@ -120,6 +125,20 @@ struct Source<'a> {
 
 #[compile_once]
 impl Fetcher {
+    fn time(&self) -> Duration {
+        let asked = self.query.timeout_ms.unwrap_or(0);
+        Duration::from_millis(asked.clamp(TIME_MS.0, TIME_MS.1))
+    }
+
+    async fn wait_for_turn<'s>(&self, site: &'s Site) -> Result<MutexGuard<'s, ()>> {
+        let turn = timeout(self.time(), site.state.sql_turn.lock()).await;
+        turn.map_err(|_| {
+            Error::limit(
+                "another query that includes mounted zones is still running; try again later",
+            )
+        })
+    }
+
     /// A border is crossed only on request, and a quoted path in it counts as one.
     fn includes(&self, mount: &Mounted) -> bool {
         let path = mount.path.replace('\'', "''");
@@ -133,25 +152,30 @@ impl Fetcher {
         let zone = mount.zone.as_deref().filter(|_| self.includes(mount));
         let zone = zone.ok_or_else(|| Error::denied("the query does not cross this mount"))?;
         let describe = Call::Sql(mount.reference.clone(), SqlCall::Describe);
-        let (top, mut inside): (String, Vec<Mounted>) = self.site.call(zone, describe).await?;
+        let (top, mut inside): (String, Vec<Mounted>) =
+            promptly(self.site.call(zone, describe)).await?;
         inside.retain_mut(|it| rebase(&mut it.path, &top, &mount.path));
         let (source, mut tables) = (Source { mount, zone, top }, Vec::new());
-        for (table, key) in &self.tables {
-            tables.push(self.read_table(&source, table, key).await?);
+        for table in &self.tables {
+            tables.push(self.read_table(&source, *table).await?);
         }
         Ok((tables, inside))
     }
 
-    async fn read_table(&self, source: &Source<'_>, table: &str, key: &str) -> Result<Rows> {
-        let too_large = || Error::limit("the mounted zones have too many rows for one query");
-        let mut rows = Rows::new();
+    async fn read_table(&self, source: &Source<'_>, (table, key, rest): Table) -> Result<Rows> {
+        let (mut rows, mut skipped) = (Rows::new(), 0);
         let mut from = match key {
             "revision" => (source.mount.split_at + 1).to_string(),
             _ => quoted(&source.top),
         };
         loop {
+            let sql = format!(
+                "SELECT * FROM {table} WHERE {key} >= {from} ORDER BY {key}, {rest} \
+                 LIMIT {} OFFSET {skipped}",
+                PAGE_ROWS + 1
+            );
             let query = ask!(AskSql {
-                sql: format!("SELECT * FROM {table} WHERE {key} >= {from} ORDER BY {key}"),
+                sql,
                 limit: Some(PAGE_ROWS),
                 timeout_ms: self.query.timeout_ms,
                 stale: self.query.stale,
@@ -159,27 +183,32 @@ impl Fetcher {
             let call = Call::Sql(source.mount.reference.clone(), SqlCall::Query(Proto(query)));
             let Proto::<SqlAnswer>(mut page) = self.site.call(source.zone, call).await?;
             if page.truncated {
-                // The next page starts with all rows that have the last key.
                 let column = page
                     .columns
                     .iter()
                     .position(|it| it == key)
                     .ok_or_else(unreadable)?;
-                let last = page.rows.last().ok_or_else(too_large)?[column].clone();
-                page.rows.retain(|row| row[column] != last);
-                from = match last {
-                    _ if page.rows.is_empty() => return Err(too_large()),
+                let last = &page.rows.last().ok_or_else(unreadable)?[column];
+                let next = match last {
                     SqlValue::Integer(number) => number.to_string(),
-                    SqlValue::Text(text) => quoted(&text),
+                    SqlValue::Text(text) => quoted(text),
                     _ => return Err(unreadable()),
                 };
+                if next != from {
+                    (from, skipped) = (next, 0);
+                }
+                skipped += page.rows.iter().filter(|row| row[column] == *last).count();
             }
             let home = &self.site.state.name;
             page.rows
                 .retain_mut(|row| source.translate(home, table, &page.columns, row));
             let bytes: usize = page.rows.iter().flatten().map(bytes_of).sum();
             if self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > BYTES_MAX {
-                return Err(too_large());
+                let what =
+                    "the tables of the mounted zones do not fit into the memory of one query";
+                return Err(too_much(what)
+                    .with("table", table)
+                    .with("bytes_max", BYTES_MAX));
             }
             rows.append(&mut page.rows);
             if !page.truncated {
@@ -224,6 +253,13 @@ impl Source<'_> {
     }
 }
 
+fn too_much(what: &str) -> Error {
+    Error::limit(format!(
+        "{what}; mention fewer tables, or query one zone at a time with `nexus --zone NAME sql \
+         --no-mounts`"
+    ))
+}
+
 /// Inode numbers repeat between zones, which would join the rows of different files.
 fn inode_in_tree(zone: &str, ino: i64) -> i64 {
     let mut hasher = DefaultHasher::new();
@@ -252,12 +288,17 @@ impl Router {
     pub(super) async fn sql(&self, caller: &Caller, mut query: AskSql) -> Result<SqlAnswer> {
         let (who, site, words) = (&caller.context, self.space.site(), words_of(&query.sql));
         site.state.shares.administer(who).await?;
-        let tables = Vec::from_iter(JOINED.into_iter().filter(|(name, _)| words.contains(*name)));
+        let tables = Vec::from_iter(
+            JOINED
+                .into_iter()
+                .filter(|(name, ..)| words.contains(*name)),
+        );
         let mounts = site.mounts_for_sql().await?;
         if query.no_mounts || NOT_JOINED.iter().any(|name| words.contains(*name)) {
             self.left_out
                 .extend(mounts.iter().map(|it| it.path.clone()));
         }
+        let mut turn = None;
         if !query.no_mounts && !tables.is_empty() {
             let fetcher = Fetcher {
                 site: site.clone(),
@@ -266,26 +307,32 @@ impl Router {
                 may_cross_borders: site.check_root_administrator(who).await.is_ok(),
                 bytes: AtomicUsize::new(0),
             };
-            query.mounted_rows = self.fetch_rows(&fetcher, mounts.into()).await;
+            if mounts.iter().any(|it| fetcher.includes(it)) {
+                turn = Some(fetcher.wait_for_turn(site).await?);
+            }
+            query.mounted_rows = self.fetch_rows(&fetcher, mounts.into()).await?;
         }
         let answer = self.space.own().dispatch(caller, AnyRequest::new(query));
-        Ok(answer.await?.into_inner())
+        let answer = answer.await?.into_inner();
+        drop(turn);
+        Ok(answer)
     }
 
-    /// Returns the rows below some mounts by table, and names each mount that it leaves out.
+    /// Returns the rows below some mounts by table, and names each mount that is down or not crossed.
     async fn fetch_rows(
         &self,
         fetcher: &Fetcher,
         mut mounts: VecDeque<Mounted>,
-    ) -> Vec<(&'static str, Rows)> {
-        let time = fetcher
-            .query
-            .timeout_ms
-            .unwrap_or(0)
-            .clamp(TIME_MS.0, TIME_MS.1);
-        let deadline = Instant::now() + Duration::from_millis(time);
-        let mut all = Vec::from_iter(fetcher.tables.iter().map(|(name, _)| (*name, Rows::new())));
-        while !mounts.is_empty() && Instant::now() < deadline {
+    ) -> Result<Vec<(&'static str, Rows)>> {
+        let deadline = Instant::now() + fetcher.time();
+        let too_slow = || {
+            too_much(
+                "the rows of the mounted zones could not be fetched within the query's timeout",
+            )
+            .with("timeout_ms", fetcher.time().as_millis())
+        };
+        let mut all = Vec::from_iter(fetcher.tables.iter().map(|(name, ..)| (*name, Rows::new())));
+        while !mounts.is_empty() {
             let (batch, mut calls) = (
                 Vec::from_iter(mounts.drain(..mounts.len().min(ZONES_AT_ONCE))),
                 Vec::new(),
@@ -294,9 +341,15 @@ impl Router {
                 calls.push(timeout_at(deadline, fetcher.fetch(mount)).boxed());
             }
             for (fetched, mount) in join_all(calls).await.into_iter().zip(&batch) {
-                let Ok(Ok((tables, inside))) = fetched else {
-                    self.left_out.extend([mount.path.clone()]);
-                    continue;
+                let (tables, inside) = match fetched.unwrap_or_else(|_| Err(too_slow())) {
+                    Ok(fetched) => fetched,
+                    Err(error) if error.kind() == Kind::LimitExceeded => {
+                        return Err(error.with("mount", &mount.path));
+                    }
+                    Err(_) => {
+                        self.left_out.extend([mount.path.clone()]);
+                        continue;
+                    }
                 };
                 for ((_, rows), more) in all.iter_mut().zip(tables) {
                     rows.extend(more);
@@ -304,8 +357,7 @@ impl Router {
                 mounts.extend(inside);
             }
         }
-        self.left_out.extend(mounts.into_iter().map(|it| it.path));
         all.retain(|(_, rows)| !rows.is_empty());
-        all
+        Ok(all)
     }
 }

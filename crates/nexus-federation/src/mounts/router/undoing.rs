@@ -5,12 +5,13 @@ use std::sync::atomic::Ordering;
 
 use nexus_api::path::{below, is_within};
 use nexus_api::{
-    At, CurrentRevision, MOUNT_SESSION, MountUndo, NEEDS_JOB, OnConflict, ReadLog, StatPath, Sync,
-    Undo, UndoReport, ask,
+    At, CurrentRevision, MOUNT_SESSION, MountUndo, NEEDS_JOB, OnConflict, ReadLog, Sync, Undo,
+    UndoReport, ask,
 };
 use nexus_dispatch::Caller;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
+use nexus_service_api::Context;
 
 use super::Router;
 use super::merging::is_closed;
@@ -46,6 +47,36 @@ impl Step {
         cross_bounds(&mut undo);
         let point = Some(point);
         (covers_zone || !undo.paths.is_empty()).then_some(Self { point, undo })
+    }
+
+    /// Passes on the revisions and snapshots in `since` and `until`, if all precede the subzone's split.
+    async fn keep_shared_bounds(&mut self, who: &Context, whole: &Undo) -> Result<()> {
+        let Some(point) = &self.point else {
+            return Ok(());
+        };
+        let mut bounds = [whole.since.clone(), whole.until.clone()];
+        for bound in &mut bounds {
+            if let Some(at) = bound.take() {
+                *bound = match at_beyond(&at) {
+                    None => point.before_split(who, &at).await?,
+                    time => time,
+                };
+                if bound.is_none() {
+                    return Ok(());
+                }
+            }
+        }
+        [self.undo.since, self.undo.until] = bounds;
+        Ok(())
+    }
+
+    /// Returns whether the caller may not enter a mounted zone at all, so that it is not part of the
+    /// caller's tree.
+    async fn is_closed_to(&self, who: &Context) -> bool {
+        match &self.point {
+            Some(point) => point.probe(who).await.is_err_and(|error| is_closed(&error)),
+            None => false,
+        }
     }
 
     fn path(&self) -> &str {
@@ -120,6 +151,14 @@ fn steps_of(mut undo: Undo, points: Vec<Point>) -> Vec<Step> {
     steps
 }
 
+pub(super) fn changed_since(path: &str) -> Error {
+    Error::conflict(
+        "others have changed the same files since; see the conflicts with --dry-run, then skip or \
+         force them",
+    )
+    .with("path", path)
+}
+
 /// Returns whether an undo failed only because it has nothing to do in that zone.
 fn has_nothing_to_undo(error: &Error) -> bool {
     match error.kind() {
@@ -140,9 +179,20 @@ impl Router {
         nexus_fs::check_undo_paths(&undo.paths)?;
         let (who, top) = (&caller.context, undo.path_prefix.as_deref().unwrap_or("/"));
         let points = self.below(who, top, &At::latest()).await?.1;
-        let steps = steps_of(undo.clone(), points);
+        let mut steps = steps_of(undo.clone(), points);
+        for point in self.removed_below(who, top).await? {
+            // This zone keeps the paths, because it has the removal.
+            steps.extend(Step::below(point, &mut undo.clone(), &undo.paths));
+        }
+        for step in &mut steps {
+            step.keep_shared_bounds(who, &undo).await?;
+        }
         // The chosen paths lead to a mounted zone, so the revision or snapshot is one of that zone.
-        if has_local_bound(&undo) && steps.iter().all(|step| step.point.is_some()) {
+        if has_local_bound(&undo)
+            && steps
+                .iter()
+                .all(|step| step.point.is_some() && !has_local_bound(&step.undo))
+        {
             return self.in_one_zone(caller, undo).await;
         }
         let (steps, skipped) = self.set_aside(who, &undo, steps).await;
@@ -153,6 +203,7 @@ impl Router {
             parts => (parts?, None),
         };
         let mut left = self.before_splits(caller, &undo).await;
+        left.extend(self.hidden_work(who, &undo, &skipped, &parts).await);
         left.extend(self.left_out(who, undo, skipped, &parts).await);
         if let (true, Some(error)) = (left.is_empty(), nothing) {
             return Err(error);
@@ -187,12 +238,14 @@ impl Router {
                     (self.outline(caller, &step).await?, true)
                 }
                 Err(error) => {
-                    let is_left = has_nothing_to_undo(&error)
-                        || step.point.is_some() && self.is_shut_out(caller, &step).await;
+                    let is_left =
+                        has_nothing_to_undo(&error) || step.is_closed_to(&caller.context).await;
                     if !is_left {
                         return Err(error.with("zone_at", step.path()).with("undone", "nothing"));
                     }
-                    nothing.get_or_insert(error);
+                    if nothing.is_none() || error.kind() == Kind::AlreadyExists {
+                        nothing = Some(error);
+                    }
                     continue;
                 }
             };
@@ -246,23 +299,8 @@ impl Router {
         let aborts = !step.undo.dry_run && step.undo.on_conflict == OnConflict::Abort;
         match report.conflicts.first().filter(|_| aborts) {
             None => Ok(report),
-            Some(conflict) => Err(Error::conflict(
-                "others have changed the same files since; see the conflicts with --dry-run, then \
-                 skip or force them",
-            )
-            .with("path", &conflict.path)),
+            Some(conflict) => Err(changed_since(&conflict.path)),
         }
-    }
-
-    /// Returns whether the caller may not enter a mounted zone at all, so that it is not part of the
-    /// caller's tree.
-    async fn is_shut_out(&self, caller: &Caller, step: &Step) -> bool {
-        let stat = ask!(StatPath {
-            path: step.path().to_owned()
-        });
-        self.call(&caller.context, stat)
-            .await
-            .is_err_and(|error| is_closed(&error))
     }
 
     async fn apply(&self, caller: &Caller, planned: Vec<Part>) -> Result<Vec<Part>> {
@@ -295,7 +333,7 @@ impl Router {
 
     async fn run(&self, caller: &Caller, step: &Step, undo: Undo) -> Result<UndoReport> {
         match &step.point {
-            Some(point) => point.call(&caller.context, undo).await,
+            Some(point) => self.call_at(point, &caller.context, undo).await,
             None => self.in_one_zone(caller, undo).await,
         }
     }
@@ -311,7 +349,7 @@ impl Router {
             if made == writes.synced.load(Ordering::Acquire) && !is_unknown {
                 continue;
             }
-            match point.call(who, sync).await {
+            match self.call_at(&point, who, sync).await {
                 Ok(_) => {
                     writes.synced.fetch_max(made, Ordering::AcqRel);
                     writes.is_incomplete.store(false, Ordering::Release);

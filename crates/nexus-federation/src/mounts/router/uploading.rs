@@ -47,7 +47,12 @@ impl Router {
 
     /// Checks that a write would be allowed, with a batch that can never be applied: its first step
     /// is the write, and its second step requires that the file does not exist.
-    async fn check_write(&self, who: &Context, path: String, options: WriteOptions) -> Result<()> {
+    pub(super) async fn check_write(
+        &self,
+        who: &Context,
+        path: String,
+        options: WriteOptions,
+    ) -> Result<()> {
         let write = |options| BatchStep::Write {
             path: path.clone(),
             content: Bytes::new(),

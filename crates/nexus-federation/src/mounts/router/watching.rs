@@ -19,7 +19,7 @@ use crate::mounts::entrance::check_watch;
 use crate::mounts::globs;
 use crate::mounts::space::Point;
 
-/// How soon a watch notices a split that its filters hide.
+/// How soon a watch in a zone with mounts notices a split that its filters hide.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 #[compile_once]
@@ -219,9 +219,6 @@ impl Opened {
     async fn successor(&mut self, position: FeedPosition) -> Result<Option<Box<dyn Feed>>> {
         let (router, who) = (&self.router, &self.caller.context);
         let state = &router.space.site().state;
-        if !state.has_mounts() {
-            return Ok(None);
-        }
         let stamp = (!state.is_splitting())
             .then(|| state.shares.stamp().ok())
             .flatten();
@@ -278,10 +275,21 @@ impl Feed for OwnFeed {
         let left = || wait.saturating_sub(begun.elapsed());
         while let Some(opened) = &mut self.opened {
             if self.unchecked.is_none() {
-                self.unchecked = self.inner.next_within(left().min(LOOK_EVERY)).await?;
+                let points = opened.router.space.site().state.zone.mount_points();
+                self.unchecked = if points.is_empty() {
+                    tokio::select! {
+                        biased;
+                        batch = self.inner.next_within(left()) => batch?,
+                        () = points.until_any() => continue,
+                    }
+                } else {
+                    self.inner.next_within(left().min(LOOK_EVERY)).await?
+                };
             }
             let is_splitting = opened.router.space.is_splitting();
-            if let Some(feed) = opened.successor(self.position).await? {
+            if opened.router.space.site().state.has_mounts()
+                && let Some(feed) = opened.successor(self.position).await?
+            {
                 (self.inner, self.opened, self.unchecked) = (feed, None, None);
                 break;
             }

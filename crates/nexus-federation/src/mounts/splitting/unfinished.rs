@@ -4,8 +4,6 @@
 //! point removes. The setting has the new zone's description, which is unique, so no other zone with
 //! the same name is mistaken for it.
 
-use futures::TryStreamExt;
-use nexus_fs::LogQuery;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Expect};
@@ -105,14 +103,7 @@ impl Site {
         let Some(zone) = self.node.site(name).await? else {
             return Ok(false);
         };
-        let system = Context::system();
-        let mut log = zone.state.files(&system).log_stream(LogQuery::default());
-        while let Some(record) = log.try_next().await? {
-            if !record.changes.is_empty() && record.actor != system.principal.actor() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        zone.state.files(&Context::system()).was_used().await
     }
 
     /// Removes the record of a split that has failed and left no zone.

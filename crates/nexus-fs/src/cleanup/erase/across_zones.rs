@@ -1,11 +1,9 @@
 //! One zone's share of an erasure that concerns several, and the search for the files that it lost to them.
 //!
-//! Programs move a file to another zone by copying and deleting it, so nothing links the two. A deleted
-//! file counts as the origin if it last had the content and the modification time with which the other
-//! arrived, and the same principal deleted it at about that time.
+//! The inodes of one file have the same [`FileId`] in every zone, because a split keeps their numbers and
+//! a move records it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::RangeInclusive;
 
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -13,16 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use super::finding::{at_split, path_now, states};
 use super::{PAGE, TreeErasure, copies};
-use crate::history::authorship::author;
-use crate::history::identity::{Identity, before};
-use crate::records::{self, InodeRecord, LogRecord};
+use crate::path;
+use crate::records::FileId;
 use crate::session::Session;
 use crate::types::{At, Ino};
 use crate::view::View;
-use crate::{keys, path};
-
-/// When a move deletes its source, in nanoseconds after the copy: from a minute before to an hour after.
-const DELETED_AFTER: RangeInclusive<i64> = -60_000_000_000..=3_600_000_000_000;
 
 /// What one zone erases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,17 +62,13 @@ pub struct ErasePlan {
 pub struct Trace {
     /// The creation time, in nanoseconds.
     pub created: i64,
+    /// The file that the inode last was.
+    pub file: FileId,
+    /// The etag and the size of each version that is not empty.
+    pub contents: Vec<(Vec<u8>, u64)>,
+    /// All files that it has been. A move across a border overwrites its destination.
+    files: BTreeSet<FileId>,
     first_path: String,
-    contents: Vec<Arrival>,
-}
-
-/// The first state in which a file had one content and modification time.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Arrival {
-    etag: Vec<u8>,
-    modified: i64,
-    changed: i64,
-    author: String,
 }
 
 /// Files of one other zone.
@@ -87,6 +76,9 @@ struct Arrival {
 pub struct Traces {
     /// If that zone was split off this one: its path, the former directory, and the revision of the split.
     pub split: Option<(String, u64, u64)>,
+    /// The files created until this time may have got new numbers from the split of an earlier release.
+    /// Those of one commit can then share a [`FileId`], so a content must match too.
+    pub renumbered_until: i64,
     /// The files.
     pub files: Vec<Trace>,
 }
@@ -94,9 +86,9 @@ pub struct Traces {
 /// What a zone has of the files of other zones.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Origins {
-    /// The files that moved there, by inode, each with its last path and size.
-    pub files: BTreeMap<u64, (String, u64)>,
-    /// The other files with one of their contents, by inode.
+    /// The removed inodes of those files, each with a path that it had and its file.
+    pub files: BTreeMap<u64, (String, FileId)>,
+    /// Their inodes that exist, and the other files with one of their contents.
     pub copies: BTreeMap<u64, String>,
     /// All those other files, each with whether it still exists. A file may have moved here as one of them.
     pub heirs: Vec<(u64, bool, Trace)>,
@@ -131,54 +123,56 @@ impl Session {
     pub async fn find_origins(&self, zones: &[Traces]) -> Result<Origins> {
         self.caller.administer().await?;
         let (view, mut origins) = (self.zone.view(At::Latest).await?, Origins::default());
-        let mut arrivals = HashMap::<&[u8], Vec<(&Trace, &Arrival)>>::new();
+        let (mut files, mut contents) = (BTreeSet::<FileId>::new(), BTreeSet::<&[u8]>::new());
+        let mut doubtful = BTreeMap::<FileId, BTreeSet<&[u8]>>::new();
         for zone in zones {
             for trace in &zone.files {
+                // The splits of earlier releases gave the inodes new numbers.
                 if let Some((top, former, revision)) = &zone.split
                     && let Some(ino) = at_split(view, *former, *revision, &trace.first_path).await?
                     && let Some(last) = view.last_state(ino).await?
                     && last.created == trace.created
                 {
                     let path = format!("{top}{}", trace.first_path);
-                    origins.files.insert(ino, (path, last.size));
+                    origins.files.insert(ino, (path, trace.file));
                 }
-                for arrival in &trace.contents {
-                    let same = arrivals.entry(&arrival.etag[..]).or_default();
-                    same.push((trace, arrival));
+                files.extend(&trace.files);
+                let etags = trace.contents.iter().map(|it| &it.0[..]);
+                for file in trace
+                    .files
+                    .iter()
+                    .filter(|it| it.1 <= zone.renumbered_until)
+                {
+                    doubtful.entry(*file).or_default().extend(etags.clone());
                 }
+                contents.extend(etags);
             }
         }
-        let mut holders = BTreeMap::new();
+        let (mut holders, mut same) = (BTreeMap::new(), BTreeMap::new());
         for (range, is_past) in copies::all_states() {
             let mut rows = view.scanner(range, PAGE);
             while let Some(row) = rows.next_row().await? {
-                if let Some((ino, since, state)) = copies::state_in(row, is_past)?
-                    && state.size > 0
-                    && arrivals.contains_key(&state.etag[..])
-                {
+                let Some((ino, since, state)) = copies::state_in(row, is_past)? else {
+                    continue;
+                };
+                let id = state.file_id(ino);
+                let is_sure = state.moved_from.is_some()
+                    || state.moved_to.is_some()
+                    || doubtful
+                        .get(&id)
+                        .is_none_or(|it| it.contains(&state.etag[..]));
+                let file = (is_sure && files.contains(&id)).then_some(id);
+                if file.is_some() || contents.contains(&state.etag[..]) {
                     holders.insert(ino, since);
                 }
+                same.extend(file.map(|file| (ino, (since, file))));
             }
         }
-        // Equal files may have moved together, so each arrival takes the one with the most similar path.
-        let mut best = HashMap::new();
-        for ino in holders.keys() {
-            let Some((last, removal, path)) = self.departure(*ino).await? else {
-                continue;
-            };
-            let same = arrivals.get(&last.etag[..]).into_iter().flatten();
-            for (index, (trace, arrival)) in same.enumerate() {
-                if arrival.follows(&last, &removal) {
-                    let names = path.rsplit('/').zip(trace.first_path.rsplit('/'));
-                    let likeness = names.take_while(|(old, new)| old == new).count();
-                    let known = best.entry((last.etag.clone(), index)).or_insert(None);
-                    *known =
-                        Option::take(known).max(Some((likeness, *ino, path.clone(), last.size)));
-                }
+        for (ino, (since, file)) in same {
+            if path_now(view, ino).await?.is_none() {
+                let path = copies::path_of(view, ino, since).await?;
+                origins.files.insert(ino, (path, file));
             }
-        }
-        for (_, ino, path, size) in best.into_values().flatten() {
-            origins.files.insert(ino, (path, size));
         }
         holders.retain(|ino, _| !origins.files.contains_key(ino));
         let mut directories = HashMap::new();
@@ -193,39 +187,6 @@ impl Session {
         }
         Ok(origins)
     }
-
-    /// Returns the last state of a deleted file, the commit that deleted it, and its path before that.
-    async fn departure(&self, ino: u64) -> Result<Option<(InodeRecord, LogRecord, String)>> {
-        let view = self.zone.view(At::Latest).await?;
-        if path_now(view, ino).await?.is_none()
-            && let Some(last) = view.last_state(ino).await?
-            && let Some(removal) = view.removal_of(ino).await?
-            && !Identity::new(self).is_split(removal).await?
-            && let Some(row) = view.get(&keys::log(removal)).await?
-        {
-            let path = copies::path_of(view, ino, before(removal)).await?;
-            return Ok(Some((last, records::decode(row.bytes)?, path)));
-        }
-        Ok(None)
-    }
-}
-
-impl Arrival {
-    fn of(state: &InodeRecord) -> Self {
-        Self {
-            etag: state.etag.to_vec(),
-            modified: state.modified,
-            changed: state.changed,
-            author: plain_id(author(state)).to_owned(),
-        }
-    }
-
-    fn follows(&self, last: &InodeRecord, removal: &LogRecord) -> bool {
-        last.modified == self.modified
-            && last.changed < self.changed
-            && plain_id(&removal.actor) == self.author
-            && DELETED_AFTER.contains(&removal.time.saturating_sub(self.changed))
-    }
 }
 
 /// Returns the trace of a file. `directories` remembers the results of [`first_path`].
@@ -235,26 +196,32 @@ async fn trace_of(
     directories: &mut HashMap<u64, String>,
 ) -> Result<Option<Trace>> {
     let mut states = states(view, ino).await?;
-    states.dedup_by_key(|state| (state.etag.clone(), state.modified));
-    let Some(first) = states.first() else {
+    let (Some(first), Some(last)) = (states.first(), states.last()) else {
         return Ok(None);
     };
     let directory = match directories.remove(&first.parent) {
         Some(known) => known,
         None => first_path(view, first.parent).await?,
     };
-    let trace = Trace {
+    // A collected state has no creation time.
+    let files = states
+        .iter()
+        .map(|it| it.file_id(ino))
+        .filter(|it| it.1 != 0);
+    let mut trace = Trace {
         created: first.created,
         first_path: path::join(&directory, &first.name),
-        contents: states.iter().map(Arrival::of).collect(),
+        file: last.file_id(ino),
+        files: files.collect(),
+        contents: Vec::new(),
     };
     directories.insert(first.parent, directory);
+    states.retain(|state| state.size > 0);
+    states.dedup_by_key(|state| state.written_version());
+    trace
+        .contents
+        .extend(states.iter().map(|it| (it.etag.to_vec(), it.size)));
     Ok(Some(trace))
-}
-
-/// Returns the part of `kind:id` or `kind:@ZONE/id` that is the same in every zone.
-fn plain_id(actor: &str) -> &str {
-    actor.rsplit([':', '/']).next().unwrap_or(actor)
 }
 
 /// Returns the path that a directory would have if neither it nor those above it had ever moved.

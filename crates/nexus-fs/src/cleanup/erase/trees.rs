@@ -223,6 +223,7 @@ impl Session {
                     erasure.empty(&mut tx, *ino).await?;
                 }
                 drop_metadata(&mut tx, *ino).await?;
+                self.zone.retention.note_erasure(*ino);
             }
             erasure.released.into_ops().for_each(|op| tx.also(op));
             tx.guard_against_collection(collecting);

@@ -8,7 +8,7 @@ use nexus_macros::compile_once;
 
 use crate::etag::Etag;
 use crate::session::Session;
-use crate::types::{FileKind, ListOptions};
+use crate::types::{FileKind, ListOptions, Stat};
 
 /// The maximum memory that a search for duplicates uses for the files it has seen.
 const KEPT_BYTES_MAX: usize = 256 << 20;
@@ -46,17 +46,11 @@ impl Session {
             details: true,
             ..ListOptions::default()
         };
-        let mut seen = Seen::new(KEPT_BYTES_MAX);
+        let mut seen = SeenFiles::default();
         loop {
             let page = self.list(path, options.clone()).await?;
             for entry in page.entries {
-                let Some(stat) = entry.stat.filter(|stat| stat.kind == FileKind::File) else {
-                    continue;
-                };
-                let Some(etag) = stat.etag.filter(|_| stat.size >= min_bytes.max(1)) else {
-                    continue;
-                };
-                seen.add(etag, stat.size, entry.path)?;
+                seen.note(entry.path, entry.stat, min_bytes)?;
             }
             match page.next {
                 Some(next) => options.cursor = Some(next),
@@ -67,18 +61,41 @@ impl Session {
 }
 
 /// The files seen so far, by content, in bounded memory.
-struct Seen {
+pub struct SeenFiles {
     sets: HashMap<Etag, Duplicates>,
     bytes: usize,
     bytes_max: usize,
 }
 
-impl Seen {
+impl Default for SeenFiles {
+    fn default() -> Self {
+        Self::new(KEPT_BYTES_MAX)
+    }
+}
+
+impl SeenFiles {
     fn new(bytes_max: usize) -> Self {
         Self {
             sets: HashMap::new(),
             bytes: 0,
             bytes_max,
+        }
+    }
+
+    /// Adds an entry if it is a file of at least `min_bytes` bytes.
+    ///
+    /// # Errors
+    ///
+    /// `LimitExceeded` if the memory is used up.
+    pub fn note(&mut self, path: String, stat: Option<Stat>, min_bytes: u64) -> Result<()> {
+        match stat {
+            Some(Stat {
+                kind: FileKind::File,
+                etag: Some(etag),
+                size,
+                ..
+            }) if size >= min_bytes.max(1) => self.add(etag, size, path),
+            _ => Ok(()),
         }
     }
 
@@ -100,9 +117,14 @@ impl Seen {
         Ok(())
     }
 
-    fn costliest(self, limit: usize) -> Vec<Duplicates> {
+    /// Returns the sets with the most duplicated bytes.
+    #[must_use]
+    pub fn costliest(self, limit: usize) -> Vec<Duplicates> {
         let sets = self.sets.into_values();
         let mut sets: Vec<_> = sets.filter(|set| set.paths.len() > 1).collect();
+        for set in &mut sets {
+            set.paths.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+        }
         sets.sort_unstable_by(|a, b| {
             let (a, b) = (
                 (Reverse(a.wasted()), &a.paths),

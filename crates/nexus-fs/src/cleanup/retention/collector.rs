@@ -119,7 +119,7 @@ impl Session {
     ) -> Compiled<'a, Compacted> {
         Box::pin(async move {
             let zone = &self.zone;
-            let _turn = zone.retention.collecting.lock().await;
+            let _turn = zone.retention.collecting.write().await;
             let dry_run = mode == CollectionMode::DryRun;
             let expired = self.expire_snapshots(now, dry_run).await?;
             let mut report = CompactReport {

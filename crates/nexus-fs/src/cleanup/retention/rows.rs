@@ -124,7 +124,7 @@ pub(super) fn remove(rows: &[Row], goes: &[bool], floor: Revision, ops: &mut Vec
 }
 
 /// Encodes the fields that a marker keeps: the state's location, which policies are still matched
-/// against, and its predecessor.
+/// against, its predecessor, and its moves between zones.
 fn place(record: &InodeRecord) -> Bytes {
     records::encode(&InodeRecord {
         kind: record.kind,
@@ -132,6 +132,8 @@ fn place(record: &InodeRecord) -> Bytes {
         name: record.name.clone(),
         links: record.links,
         follows: record.follows,
+        moved_from: record.moved_from.clone(),
+        moved_to: record.moved_to.clone(),
         ..InodeRecord::default()
     })
 }

@@ -3,8 +3,10 @@
 use nexus_kernel::{Result, Revision, Scan};
 
 use super::{moved_from, previous};
+use crate::history::handover::Handovers;
 use crate::history::log::{Head, Heads, Record, Whole};
 use crate::session::Session;
+use crate::types::At;
 use crate::{keys, path};
 
 /// The number of changes after which a reader stops, whether or not it kept them.
@@ -28,6 +30,7 @@ pub(super) struct Reader<'s> {
     /// The revision up to which the log is read.
     pub revision: Revision,
     sees_all: bool,
+    handovers: Handovers<'s>,
     looked: usize,
     bytes: usize,
 }
@@ -42,6 +45,7 @@ impl<'s> Reader<'s> {
             prefix,
             revision,
             sees_all,
+            handovers: Handovers::of(files.view(At::Latest).await?).await?,
             looked: 0,
             bytes: 0,
         })
@@ -73,6 +77,7 @@ impl<'s> Reader<'s> {
         };
         self.looked += record.changes.len().saturating_sub(counted);
         record.changes.retain(|change| !change.kind.leaves_files());
+        self.handovers.keep_own(&mut record).await?;
         let seen = match self.sees_all {
             true => Some(record),
             false => Box::pin(self.files.visible_part(record)).await?,

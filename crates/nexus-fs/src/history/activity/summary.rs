@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use nexus_api::ChangedFileKind::{Added, Modified, Removed, Renamed};
+use nexus_api::path::parent;
 use nexus_api::{ChangedFile, ChangedFileKind, SessionReview, SessionSummary};
 use nexus_kernel::{Result, Revision};
 
@@ -62,10 +63,6 @@ pub(super) async fn review(
         truncated,
     };
     Ok(Some(SessionReview { summary, files }))
-}
-
-fn parent(of: &str) -> &str {
-    path::split(of).map_or("/", |(parent, _)| parent)
 }
 
 fn common_directory(files: &[ChangedFile]) -> &str {

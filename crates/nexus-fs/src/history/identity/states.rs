@@ -82,10 +82,18 @@ impl Identity<'_> {
 
     /// Returns what the writer of the commit `step` had done to an inode before it.
     pub(super) async fn past(&mut self, ino: u64, step: Revision) -> Result<Past> {
-        let range = keys::inode_history_before(ino, step.next());
-        let mut rows = self.view.tree.scanner(Scan::backward(range, PAGE));
+        let mut range = keys::inode_history_before(ino, step.next());
+        let (mut rows, mut has_more) = (Vec::<Entry>::new().into_iter(), true);
         let (mut states, mut is_whole, mut is_recent) = (Vec::<State>::new(), true, true);
-        while let Some(row) = rows.next_row().await? {
+        loop {
+            // A `Scanner` pages only forwards.
+            if rows.len() == 0 && has_more {
+                let scan = Scan::backward(range.clone(), PAGE);
+                let page = self.view.tree.scan(scan).await?;
+                (rows, has_more) = (page.entries.into_iter(), page.more);
+            }
+            let Some(row) = rows.next() else { break };
+            range.end = row.key.clone();
             let state = State::ended(row)?;
             let next = states.last().map_or(step, |next| next.since);
             is_whole = states.len() < SAVE_STEPS_MAX

@@ -98,15 +98,11 @@ impl Session {
                 .await?;
         }
         let part = SnapshotRecord {
-            directory: NO_DIRECTORY,
-            path: "/".to_owned(),
-            description: format!("part of a snapshot in the zone {zone}"),
             actor,
             time: whole.time.0,
             expires: whole.expires.filter(|_| !whole.pinned).map(|end| end.0),
             mounts,
-            part_of: Some(zone.to_owned()),
-            ..SnapshotRecord::default()
+            ..SnapshotRecord::part(zone)
         };
         self.change_part(&whole.name, whole.time, PartChange::Add(part))
             .await

@@ -94,6 +94,7 @@ async fn move_inode(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: &Rows) -> Re
     let changed = tx.inode_mut(ino).await?;
     changed.links = u32::try_from(links).unwrap_or(u32::MAX);
     changed.changed = now;
+    changed.moved_to = None;
     if links == 0 {
         let first = (record.parent, record.name);
         for (parent, name) in moves.lost.iter().filter(|name| **name != first) {
@@ -221,6 +222,7 @@ fn revive(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: Option<&InodeRows>) ->
     record.links = u32::try_from(moves.gained.len()).unwrap_or(u32::MAX);
     (record.parent, record.name) = first.clone();
     record.changed = tx.now.0;
+    record.moved_to = None;
     if record.is_dir() {
         tx.moves_directory();
     } else {

@@ -13,6 +13,7 @@ use super::request::Request;
 use super::selection::{Selection, Touch};
 use super::{UNDO_OPERATIONS_MAX, UndoWhat, marks};
 use crate::history::activity::moved_from;
+use crate::history::handover::{Handovers, Side};
 use crate::history::identity::{Directories, Identity, before};
 use crate::history::log::{self, Change, ChangeKind, Record, Whole};
 use crate::keys;
@@ -33,6 +34,7 @@ pub(super) struct Collector<'c> {
     pub extent: Extent<'c>,
     pub selection: Selection,
     pub directories: Directories<'c>,
+    pub handovers: Handovers<'c>,
     /// The wanted operations in each fork, wherever they are and even if they are undone.
     pub in_forks: BTreeMap<u64, BTreeSet<Revision>>,
     /// Deletions of directories that only contain the paths that were asked for.
@@ -80,8 +82,12 @@ impl Session {
             session: self,
             request,
             extent,
-            selection: Selection::default(),
+            selection: Selection {
+                authors: request.authors(),
+                ..Selection::default()
+            },
             directories: Directories::new(self.view(At::Latest).await?, span[1]),
+            handovers: Handovers::of(self.view(At::Latest).await?).await?,
             in_forks: BTreeMap::new(),
             around: Vec::new(),
             hiding: BTreeSet::new(),
@@ -172,7 +178,7 @@ impl Session {
     }
 
     /// Applies `keep` to each log record that exists for these revisions, and returns the results.
-    pub(super) async fn of_records<T>(
+    pub(crate) async fn of_records<T>(
         &self,
         revisions: &[Revision],
         keep: impl Fn(Record) -> T,
@@ -358,7 +364,21 @@ impl Collector<'_> {
     ) -> Result<bool> {
         let (revision, mut left_out, mut is_selected) = (record.revision, Vec::new(), false);
         for change in changes.iter().filter(|it| !it.kind.leaves_files()) {
-            if change.kind == ChangeKind::DirDelete && self.request.scope.lies_below(&change.path) {
+            let side = self.handovers.side(change, revision).await?;
+            if side == Side::Subzone {
+                continue;
+            }
+            if let Side::Border(path) = side {
+                if self.request.scope.root_of(path).is_some()
+                    && self.may_know(change, path, revision).await?
+                {
+                    let left = Remains::Border.at(Some(path.to_owned()));
+                    self.selection.remaining.insert(left);
+                }
+                left_out.push(change.ino.0);
+            } else if change.kind == ChangeKind::DirDelete
+                && self.request.scope.lies_below(&change.path)
+            {
                 if self.may_know(change, &change.path, revision).await? {
                     self.around.extend(Touch::of(change, record));
                 }

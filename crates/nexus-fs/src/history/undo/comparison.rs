@@ -12,6 +12,7 @@ use super::selection::{Act, Selection, Touch};
 use super::undelete::Former;
 use super::visibility::permit_one;
 use crate::history::fork::is_forked;
+use crate::history::handover::Handovers;
 use crate::history::identity::Name;
 use crate::path;
 use crate::records::{DentryRecord, InodeRecord};
@@ -310,7 +311,20 @@ impl<'c> Comparison<'c> {
     /// possibly elsewhere.
     async fn came(&mut self, dentry: DentryRecord, path: &str) -> Result<bool> {
         let ino = dentry.ino;
-        let Some(inode) = self.then.inode(ino).await? else {
+        let mut inode = self.then.inode(ino).await?;
+        if let Some(then) = inode.as_ref().filter(|_| !self.kept_mounts.is_empty()) {
+            // A subzone brings back what has left it, so that is new here.
+            let mut handovers = Handovers::of(self.now).await?;
+            if let Some(top) = handovers.top_of(then.record.parent, self.since.0).await?
+                && let Some(top) = self.then.inode(top).await?
+                && let Some((point, _)) =
+                    self.now.dentry(top.record.parent, &top.record.name).await?
+                && self.kept_mounts.contains(&point.ino)
+            {
+                inode = None;
+            }
+        }
+        let Some(inode) = inode else {
             if is_dir(&dentry) {
                 self.added.push((ino, path.to_owned()));
             }

@@ -119,6 +119,7 @@ impl Work<'_> {
                 classified,
                 staying: &staying,
                 plan: &plan,
+                authors: &self.ours.selection.authors,
                 hidden: &self.ours.selection.hidden,
                 discarded: &choice.discarded,
                 is_restore: self.ours.is_restore() && !self.ours.selection.meanwhile.is_watched(),

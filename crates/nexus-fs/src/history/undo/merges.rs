@@ -14,6 +14,7 @@ use super::remainder::Remains;
 use super::visibility::readable_path;
 use crate::forks::pins::MergedRecord;
 use crate::history::activity::moved_from;
+use crate::history::handover::Side;
 use crate::history::log::{Change, ChangeKind, Heads, Record, Whole};
 use crate::types::At;
 use crate::{keys, path, records};
@@ -179,7 +180,9 @@ impl Collector<'_> {
             let paths = below(&target, change);
             let [is_ours, is_foreign] =
                 [&ours, &foreign].map(|set| paths.iter().any(|it| set.covers(it)));
-            if is_known && (foreign.0.is_empty() || is_ours && !is_foreign) {
+            // A subzone has the merge, but not the work in the fork.
+            let is_here = self.handovers.side(change, merge.commit).await? == Side::Here;
+            if is_here && is_known && (foreign.0.is_empty() || is_ours && !is_foreign) {
                 selected.push(change.clone());
                 continue;
             }

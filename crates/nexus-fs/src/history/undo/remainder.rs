@@ -8,6 +8,7 @@ pub(super) enum Remains {
     OutsidePath,
     MovedLines,
     OtherZone,
+    Border,
     Merged,
     Repository,
     Deleted,
@@ -38,6 +39,11 @@ impl Remains {
                 "zone",
                 "the selected work created this, and a split or a change across zones has taken it out \
                  of this zone; if it was moved, remove it there by hand",
+            ),
+            Self::Border => (
+                "zone",
+                "the selected work created or moved a directory that has since become a zone, or moved \
+                 this into or out of one; remove it or move it back by hand",
             ),
             Self::Merged => (
                 "merged",

@@ -21,8 +21,8 @@ use crate::view::{Child, next_key};
 /// The number of rows of a tree read at a time.
 const PAGE: usize = 1_000;
 
-/// An undo cannot see others' work in a fork's subzones, and could not bring it back.
-const HAS_SUBZONES: &str = "this fork has files in several zones; remove it with `nexus rm -r`";
+/// No undo could bring that work back, so it cannot be forced.
+const HAS_MOUNTED_WORK: &str = "this fork has other changes in a subzone; undo or merge them first, or remove it with `nexus rm -r`";
 
 /// An entry that must not be removed with its directory.
 pub(super) struct KeptEntry {
@@ -69,9 +69,8 @@ impl TreeCheck<'_, '_> {
         if now.directory(ino).await?.found().is_none() {
             return Ok(None);
         }
-        if !self.is_restore && is_forked(ino) && !self.tx.view().mounts_in(&[ino]).await?.is_empty()
-        {
-            let cause = Cause::explained(None, false, HAS_SUBZONES);
+        if !self.is_restore && self.tx.view().has_mounted_work(ino, self.authors).await? {
+            let cause = Cause::explained(None, false, HAS_MOUNTED_WORK);
             return Ok(Some(Problem { ino, cause }));
         }
         let Some(made) = self.made(ino, name) else {

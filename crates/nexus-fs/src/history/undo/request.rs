@@ -5,6 +5,7 @@ use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::check_actor;
 use nexus_tree::Compiled;
+use nexus_tree::mounts::Authors;
 
 use super::attempts::Attempts;
 use super::chosen::Scope;
@@ -44,6 +45,17 @@ impl Request {
             },
             allows_job: false,
         })
+    }
+
+    /// Returns whose later work in a selected fork is selected too.
+    pub(super) fn authors(&self) -> Authors {
+        let session = match &self.what {
+            UndoWhat::OfSession(session) => Some(session.clone()),
+            UndoWhat::OfActor { until: None, .. } => None,
+            _ => return Authors::default(),
+        };
+        let actors = self.actors.clone();
+        Authors { session, actors }
     }
 
     pub(super) fn of(undo: &Undo) -> Result<Self> {

@@ -435,7 +435,10 @@ pub(super) async fn read_metadata(
     }
     let timelines = spans.into_iter().map(|(key, spans)| {
         let spans = divide_holes(spans, own);
-        (key, Timeline::new(&spans, first))
+        let mut timeline = Timeline::new(&spans, first);
+        // A split writes each value again.
+        timeline.forget_repeated();
+        (key, timeline)
     });
     let mut timelines = timelines.collect();
     if is_forked(ino) {

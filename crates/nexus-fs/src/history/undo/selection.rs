@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_kernel::{Result, Revision};
+use nexus_tree::mounts::Authors;
 
 use super::meanwhile::Meanwhile;
 use super::timeline::IMPLIED;
@@ -117,6 +118,7 @@ pub(super) struct Selection {
     /// Work that was asked for, but cannot be selected.
     pub remaining: BTreeSet<UndoRemainder>,
     pub actors: BTreeSet<String>,
+    pub authors: Authors,
 }
 
 impl Selection {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use nexus_kernel::{Guard, Result, Revision};
+use nexus_tree::mounts::Authors;
 
 use super::classify::Classified;
 use super::conflicts::{Cause, LostWork};
@@ -47,6 +48,7 @@ pub(super) struct TreeCheck<'s, 't> {
     pub classified: &'s Classified,
     pub staying: &'s Exclusions<'s>,
     pub plan: &'s Plan,
+    pub authors: &'s Authors,
     /// Inodes that must be left unchanged.
     pub hidden: &'s BTreeMap<u64, Revision>,
     /// Inodes whose foreign changes may be discarded.

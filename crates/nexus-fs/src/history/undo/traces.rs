@@ -136,7 +136,10 @@ impl<F: Fn(Revision) -> bool> Traces<'_, F> {
                 && let Some(removal) = self.view.removal_of(*ino).await?.filter(|by| !ours(*by))
                 && self.identity.leaves_zone(removal).await?
             {
-                moved.push(*ino);
+                let last = self.view.last_state(*ino).await?.unwrap_or_default();
+                let ends = last.arrival(*ino).zip(last.departure(*ino));
+                let has_returned = ends.is_some_and(|(from, to)| from.zone == to.zone);
+                moved.extend((!has_returned).then_some(*ino));
             }
         }
         Ok(moved)

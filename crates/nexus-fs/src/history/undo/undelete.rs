@@ -36,6 +36,13 @@ impl Comparison<'_> {
             let (ino, mut heir) = (entry.ino, None);
             if occupant == Some(entry) {
                 heir = Some(ino);
+            } else if self
+                .now
+                .last_state(ino)
+                .await?
+                .is_some_and(|it| it.departure(ino).is_some())
+            {
+                continue;
             } else if let Some(moved) = self.lives_on(&mut identity, entry).await? {
                 if !path::is_within(&moved, &within) {
                     continue;

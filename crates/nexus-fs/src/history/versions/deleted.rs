@@ -6,6 +6,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::helpers::none_if;
 
 use super::page_size;
+use crate::history::handover::Handovers;
 use crate::history::identity::{Identity, Step, before};
 use crate::history::log::{Change, ChangeKind, Heads, Record};
 use crate::path::{self, is_within};
@@ -23,6 +24,7 @@ const PAGE: usize = 1_000;
 struct Listing<'a> {
     session: &'a Session,
     identity: Identity<'a>,
+    handovers: Handovers<'a>,
     top: &'a str,
     deletions: Vec<Deletion>,
     /// The listed directories whose contents may have been deleted by the next older commits, each
@@ -47,6 +49,7 @@ impl Session {
         let mut listing = Listing {
             session: self,
             identity: Identity::new(self),
+            handovers: Handovers::of(self.view(At::Latest).await?).await?,
             top: path::normalize(&query.path)?,
             deletions: Vec::new(),
             open: Vec::new(),
@@ -116,6 +119,7 @@ impl Listing<'_> {
         let top = self.top;
         let concerns = |it: &Change| is_within(&it.path, top) || is_within(top, &it.path);
         record.changes.retain(|it| is_deletion(it) && concerns(it));
+        self.handovers.keep_own(&mut record).await?;
         while let Some(change) = record.changes.pop() {
             let Some((path, kind)) = self.missing(change, record.revision).await? else {
                 continue;
@@ -154,6 +158,7 @@ impl Listing<'_> {
         };
         let is_missing = match was.is_dir() {
             _ if self.identity.is_split(when).await? => false,
+            _ if self.identity.has_moved_on(was.ino.0, when).await? => false,
             true => true,
             false if was.links > 1 && self.has_other_name(was.ino.0).await? => {
                 self.stat(path, At::Latest).await?.is_none()
@@ -229,6 +234,9 @@ impl Listing<'_> {
             // It was purged with a directory that has returned without it, unless it is back too.
             None => return Ok(now.inode(ino).await?.is_none()),
         };
+        if self.identity.has_moved_on(ino, when).await? {
+            return Ok(false);
+        }
         if let Some(next) = self.identity.successor(ino, before(when)).await?
             && self.identity.is_plain_save(&next).await?
         {

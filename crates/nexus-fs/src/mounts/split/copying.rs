@@ -66,9 +66,13 @@ pub(super) async fn copy_changes(split: &mut Split) -> Result<()> {
     let (from, to) = (&pass.split.from.zone, &pass.split.to.zone);
     let first_new_ino = nexus_tree::inos::reserve(&*from.metastore).await?.start;
     to.inos.skip_to(&*to.metastore, first_new_ino).await?;
-    // An inode that has moved must lose its old name first, because it keeps its number.
-    pass.remove_outdated(&mut copied).await?;
-    pass.add_missing(&mut copied).await?;
+    if pass.split.history.is_some() {
+        copied = std::mem::take(&mut pass.found);
+    } else {
+        // An inode that has moved must lose its old name first, because it keeps its number.
+        pass.remove_outdated(&mut copied).await?;
+        pass.add_missing(&mut copied).await?;
+    }
     split.outward_links = pass.outward_links;
     (split.copied, split.first_new_ino) = (copied, first_new_ino);
     Ok(())
@@ -221,7 +225,8 @@ impl Pass<'_> {
         }
         let target = String::from_utf8_lossy(&record.inline).into_owned();
         let (directory, _) = path::split(path)?;
-        if let Some(inside) = nexus_api::path::below(&target, &self.origin) {
+        let top = [self.split.zone_path.as_str(), &self.origin].concat();
+        if let Some(inside) = nexus_api::path::below(&target, &top) {
             return Some((nexus_api::path::relative(directory, inside), false));
         }
         let is_outside = target.starts_with('/') || path::leaves_root(directory, &target);
@@ -247,6 +252,7 @@ impl Pass<'_> {
             modified: original.modified,
             changed: original.changed,
             accessed: original.accessed,
+            moved_from: original.moved_from.clone(),
             ..InodeRecord::default()
         };
         let mut content = None;

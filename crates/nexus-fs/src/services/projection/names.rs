@@ -216,6 +216,9 @@ impl Projection {
         let (mut touched, mut after) = (Touched::default(), since);
         while after < newest && touched.names() <= TOUCHED_MAX {
             let (records, until) = self.log(after, newest).await?;
+            if records.iter().any(super::ends_split) {
+                return Ok(None);
+            }
             touched.add_all(&records);
             after = until;
         }

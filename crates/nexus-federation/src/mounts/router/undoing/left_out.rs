@@ -85,7 +85,7 @@ impl Router {
             };
             if point.mount.read_only {
                 skip(READ_ONLY, whole.actor.as_ref());
-            } else if has_local_bound(whole) {
+            } else if has_local_bound(whole) && !has_local_bound(&step.undo) {
                 skip(LOCAL_BOUND, whole.actor.as_ref());
             } else if is_old && is_session_part {
                 skip(OLD_PEER, None);
@@ -100,7 +100,7 @@ impl Router {
     }
 
     /// An undo that is limited to paths in a split directory goes only to the new zone, whose log
-    /// begins with the split. This finds the earlier work in the log of this zone.
+    /// may begin with the split. This finds the earlier work in the log of this zone.
     #[compile_once]
     pub(super) async fn before_splits(&self, caller: &Caller, undo: &Undo) -> Vec<UndoRemainder> {
         let mut splits = BTreeSet::new();
@@ -136,6 +136,69 @@ impl Router {
             .into_iter()
             .map(|path| remainder(Some(path), SPLIT.to_owned()))
             .collect()
+    }
+
+    /// Looks for work in the zones of the tree in which the caller has seen none.
+    #[compile_once]
+    pub(super) async fn hidden_work(
+        &self,
+        who: &Context,
+        whole: &Undo,
+        skipped: &[Skipped],
+        done: &[Part],
+    ) -> Option<UndoRemainder> {
+        let hidden = UndoRemainder {
+            cause: "hidden".to_owned(),
+            ..remainder(None, HIDDEN.to_owned())
+        };
+        if done.is_empty()
+            || self.space.is_composed()
+            || has_local_bound(whole)
+            || done.iter().any(|part| {
+                part.report
+                    .remaining
+                    .iter()
+                    .any(|it| it.cause == hidden.cause)
+            })
+            || self.space.site().state.shares.administer(who).await.is_ok()
+        {
+            return None;
+        }
+        let (system, top) = (
+            Caller::new(Context::system()),
+            whole.path_prefix.as_deref().unwrap_or("/"),
+        );
+        let mut points = self
+            .below(&system.context, top, &At::latest())
+            .await
+            .ok()?
+            .1;
+        points.retain(|point| {
+            point.mount.is_subzone() && skipped.iter().all(|it| it.point.path != point.path)
+        });
+        // The caller must learn nothing about a chosen path in which it has seen no work.
+        let (mut seen, effects) = (
+            whole.clone(),
+            Vec::from_iter(done.iter().flat_map(|it| &it.report.effects)),
+        );
+        seen.paths
+            .retain(|path| effects.iter().any(|it| is_within(&it.path, path)));
+        if seen.paths.is_empty() && !whole.paths.is_empty() {
+            return None;
+        }
+        for step in super::steps_of(seen, points) {
+            let mut trial = step.undo.clone();
+            (trial.dry_run, trial.allow_job) = (true, false);
+            if done.iter().all(|part| part.step.path() != step.path())
+                && !self
+                    .run(&system, &step, trial)
+                    .await
+                    .is_err_and(|error| has_nothing_to_undo(&error))
+            {
+                return Some(hidden);
+            }
+        }
+        None
     }
 
     /// Describes the work that is left after the parts in `done`.

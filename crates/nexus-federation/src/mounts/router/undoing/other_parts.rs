@@ -5,12 +5,12 @@ use nexus_api::quoting::shell_word;
 use nexus_api::time::format_rfc3339;
 use nexus_api::{At, MountFilter, ReadLog, Record, Undo, UndoReport, ask};
 use nexus_dispatch::Caller;
-use nexus_kernel::{Kind, Result, Timestamp};
+use nexus_kernel::{Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
-use super::has_nothing_to_undo;
 use super::left_out::{remainder, unchecked};
+use super::{Step, combined, has_nothing_to_undo, steps_of};
 use crate::mounts::router::Router;
 use crate::mounts::router::merging::is_closed;
 
@@ -22,6 +22,10 @@ impl Router {
     /// Undoes revisions of one zone, and names what the same request did in the rest of a split tree.
     pub(super) async fn undo_revisions(&self, caller: &Caller, undo: Undo) -> Result<UndoReport> {
         let who = &caller.context;
+        let steps = self.steps_before_splits(who, &undo).await?;
+        if !steps.is_empty() {
+            return Ok(combined(self.run_all(caller, &undo, steps).await?));
+        }
         if who.principal.guest().is_some() || self.space.site().state.subzones().is_empty() {
             return self.in_one_zone(caller, undo).await;
         }
@@ -64,6 +68,41 @@ impl Router {
             report.remaining.push(remainder(Some(zone), message));
         }
         Ok(report)
+    }
+
+    /// Divides revisions between this zone and the subzones that were split off since, if there are any.
+    async fn steps_before_splits(&self, who: &Context, undo: &Undo) -> Result<Vec<Step>> {
+        let Some(first) = undo.operation.or(undo.save).or(undo.from) else {
+            return Ok(Vec::new());
+        };
+        let (top, mut later) = (undo.path_prefix.as_deref().unwrap_or("/"), Vec::new());
+        let mut beyond_range = Vec::new();
+        for point in self.below(who, top, &At::latest()).await?.1 {
+            let split = point.mount.split.map_or(0, |it| it.revision);
+            if point.mount.is_subzone() && undo.to.is_some_and(|to| to > split) {
+                beyond_range.push(point.path.clone());
+            }
+            if first <= split
+                && point
+                    .before_split(who, &At::revision(Revision(split)))
+                    .await?
+                    .is_some()
+            {
+                later.push(point);
+            }
+        }
+        if later.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.left_out.extend(beyond_range);
+        let mut steps = steps_of(undo.clone(), later);
+        for step in &mut steps {
+            // Later revisions mean other commits there.
+            if let Some(split) = step.mount().and_then(|it| it.split) {
+                step.undo.to = undo.to.map(|to| to.min(split.revision));
+            }
+        }
+        Ok(steps)
     }
 
     /// Returns the revision of a commit in `zone` that came from the same request, and is still in effect.

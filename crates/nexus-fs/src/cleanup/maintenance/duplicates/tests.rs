@@ -10,7 +10,7 @@ fn etag(content: &str) -> Etag {
 #[test]
 fn files_are_compared_in_bounded_memory() {
     let path = || "p".repeat(100);
-    let mut seen = Seen::new(3 * (FILE_BYTES + 100));
+    let mut seen = SeenFiles::new(3 * (FILE_BYTES + 100));
     for content in ["a", "a", "b"] {
         seen.add(etag(content), 1, path()).unwrap();
     }
@@ -20,7 +20,7 @@ fn files_are_compared_in_bounded_memory() {
 
 #[test]
 fn the_costliest_come_first_and_equals_by_path() {
-    let mut seen = Seen::new(usize::MAX);
+    let mut seen = SeenFiles::new(usize::MAX);
     for (content, size, path) in [
         ("a", 5, "/z"),
         ("a", 5, "/zz"),
