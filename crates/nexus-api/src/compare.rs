@@ -19,7 +19,7 @@ operations! { "history":
         "diff_tree", Get "/api/v2/diff/tree", "Compare/DiffTree"
         [Paths(path, to_path), replica; FansOut, at(from)];
     TraceLineage => LineagePage: "lineage", Get "/api/v2/lineage", "Compare/Lineage"
-        [Path(path), replica; Crosses, at(at)];
+        [Path(path), replica; FansOut, at(at)];
 }
 
 /// One side of a diff: a version such as `v3`, or any value that the `at` parameter of a read

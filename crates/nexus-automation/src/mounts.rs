@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use nexus_api::path::is_within;
+use nexus_dispatch::crossing::is_inaccessible;
 use nexus_fs::{At, Change, LogQuery, ProgressEdits, Record, Session};
 use nexus_kernel::{Durability, Result, Revision};
 use nexus_macros::compile_once;
@@ -167,10 +168,37 @@ struct Reader {
     has_arrived: bool,
     is_asleep: Arc<AtomicBool>,
     stop: CancellationToken,
-    task: AbortOnDropHandle<(Place, Result<()>)>,
+    /// If set, the mount left the scope after this time, and only its last changes are read.
+    left_since: Option<i64>,
+    task: AbortOnDropHandle<(Reading, Result<()>)>,
 }
 
 impl Reader {
+    fn start(mut reading: Reading, left_since: Option<i64>) -> Self {
+        let stop = CancellationToken::new();
+        reading.is_asleep.store(false, Relaxed);
+        Self {
+            mount: reading.mount.clone(),
+            // If it is followed again, it has come back.
+            has_arrived: left_since.is_some(),
+            is_asleep: Arc::clone(&reading.is_asleep),
+            stop: stop.clone(),
+            left_since,
+            task: AbortOnDropHandle::new(tokio::spawn(async move {
+                let result = match left_since {
+                    Some(since) => stop.run_until_cancelled(reading.drain(since)).await,
+                    None => stop.run_until_cancelled(reading.read()).await,
+                };
+                (reading, result.unwrap_or(Ok(())))
+            })),
+        }
+    }
+
+    async fn end(self) -> Option<(Reading, Result<()>)> {
+        self.stop.cancel();
+        self.task.await.ok()
+    }
+
     fn is_outdated(&self) -> bool {
         self.has_arrived || self.task.is_finished()
     }
@@ -247,12 +275,7 @@ impl Supervisor {
         let survey = of.scope.survey_except(&tree, &asleep).await;
         let mut problem = survey.problem;
         if problem.is_none() {
-            let followed: HashSet<_> = survey.followed.iter().map(Mount::id).collect();
-            let mut edits = ProgressEdits::default();
-            for (gone, _) in self.readers.extract_if(|id, _| !followed.contains(id)) {
-                edits.remove(&entry_of(&of.id, &gone));
-            }
-            commit(&of.context, edits).await?;
+            problem = self.drain_others(&survey.followed).await.err();
         }
         for mount in &survey.followed {
             if let Err(why) = self.follow(&files, mount.clone(), &survey.followed).await {
@@ -271,6 +294,32 @@ impl Supervisor {
             ));
         }
         problem.map_or(Ok(()), Err)
+    }
+
+    /// Lets the readers of the mounts that are no longer followed catch up, and then forgets them.
+    async fn drain_others(&mut self, followed: &[Mount]) -> Result<()> {
+        let followed: HashSet<_> = followed.iter().map(Mount::id).collect();
+        let gone = Vec::from_iter(self.readers.extract_if(|id, reader| {
+            !followed.contains(id) && (reader.left_since.is_none() || reader.task.is_finished())
+        }));
+        let (mut edits, mut outcome) = (ProgressEdits::default(), Ok(()));
+        for (id, reader) in gone {
+            let (reading, since) = match (reader.left_since, reader.end().await) {
+                (None, Some((reading, _))) => {
+                    (reading, self.surveyed.map_or(0, |it| it - COMMIT_DELAY))
+                }
+                (Some(since), Some((reading, Err(why)))) if !is_inaccessible(&why) => {
+                    outcome = Err(why.with("mount", &reading.mount.path));
+                    (reading, since)
+                }
+                _ => {
+                    edits.remove(&entry_of(&self.of.id, &id));
+                    continue;
+                }
+            };
+            self.readers.insert(id, Reader::start(reading, Some(since)));
+        }
+        commit(&self.of.context, edits).await.and(outcome)
     }
 
     /// Makes sure that a mount is being read. Returns the error with which its last reader ended.
@@ -292,15 +341,12 @@ impl Supervisor {
         let journal = self.of.context.zone.journal();
         let begun: Option<i64> = read_entry(&journal, &entry_of(&self.of.id, SURVEYED)).await?;
         let ended = match self.readers.remove(&id) {
-            Some(reader) => {
-                reader.stop.cancel();
-                reader.task.await.ok()
-            }
+            Some(reader) => reader.end().await,
             None => None,
         };
         // The stored place is behind the events that are still queued.
         let (mut place, result) = match ended {
-            Some(ended) => ended,
+            Some((reading, result)) => (reading.place, result),
             None => (
                 self.stored_place(files, &mount, begun.max(surveyed))
                     .await?,
@@ -311,29 +357,15 @@ impl Supervisor {
             let since = begun.max(surveyed.map(|time| time - COMMIT_DELAY));
             place.arrival.look_since.get_or_insert(since.unwrap_or(0));
         }
-        let is_asleep = Arc::<AtomicBool>::default();
-        let mut reading = Reading {
+        let reading = Reading {
             of: Arc::clone(&self.of),
             above,
-            is_asleep: Arc::clone(&is_asleep),
-            mount: mount.clone(),
+            is_asleep: Arc::default(),
+            mount,
             files: files.clone(),
             place,
         };
-        let stop = CancellationToken::new();
-        let stopped = stop.clone();
-        let reader = tokio::spawn(async move {
-            let result = stopped.run_until_cancelled(reading.read()).await;
-            (reading.place, result.unwrap_or(Ok(())))
-        });
-        let reader = Reader {
-            mount,
-            has_arrived: false,
-            is_asleep,
-            stop,
-            task: AbortOnDropHandle::new(reader),
-        };
-        self.readers.insert(id, reader);
+        self.readers.insert(id, Reader::start(reading, None));
         result
     }
 

@@ -25,8 +25,8 @@ mod transactions;
 mod transport;
 
 pub use mounts::hooks::HookSender;
-pub use mounts::links::LinkedTree;
 pub use mounts::itinerary::Itinerary;
+pub use mounts::links::LinkedTree;
 pub use mounts::router::upload_state;
 pub use mounts::rules::{Parent, Subzone};
 pub use mounts::sub_agents::add_sub_agents;

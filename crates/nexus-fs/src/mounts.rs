@@ -2,6 +2,7 @@
 
 pub mod across_zones;
 pub(crate) mod attached;
+mod in_use;
 pub(crate) mod mount_points;
 pub mod outages;
 pub(crate) mod split;

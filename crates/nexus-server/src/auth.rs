@@ -12,7 +12,7 @@ use http::request::Parts;
 use http_body_util::Limited;
 use nexus_api::{AgentState, CALL_HEADER, MOUNT_DEPTH_MAX, ROOT_ZONE, VIA_HEADER};
 use nexus_app::{
-    GUEST_HEADER, MEMBER_CALLER_HEADER, Itinerary, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential,
+    GUEST_HEADER, Itinerary, MEMBER_CALLER_HEADER, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential,
     is_root_administrator, zone_of_key,
 };
 use nexus_dispatch::Idempotency;

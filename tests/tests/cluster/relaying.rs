@@ -15,13 +15,13 @@ fn put(http: &Http, path: &str, content: &[u8]) -> Answer {
 
 /// Repeats a write until a follower relays it, and returns that follower and its response.
 #[track_caller]
-fn relayed(cluster: &Cluster, key: &str, path: &str, content: &[u8]) -> (Http, Answer) {
+fn relayed(cluster: &Cluster, key: &str, path: &str, content: &[u8]) -> (usize, Answer) {
     let polling = Polling::by_request();
     loop {
-        for http in [1, 0].map(|node| cluster.http(node).with_key(key)) {
-            let answer = put(&http, path, content);
+        for node in [1, 0] {
+            let answer = put(&cluster.http(node).with_key(key), path, content);
             if answer.header("x-nexus-cluster") == "follower" {
-                return (http, answer);
+                return (node, answer);
             }
             assert!(polling.pause(), "nobody relays {path}: {}", answer.text());
         }
@@ -31,8 +31,7 @@ fn relayed(cluster: &Cluster, key: &str, path: &str, content: &[u8]) -> (Http, A
 /// Replaces the mount point with a directory after the follower has checked the upload's size beyond it.
 fn check_upload_that_leaves_the_mount(cluster: &Cluster, key: &str) {
     let (admin, content) = (cluster.cli(0), vec![b'x'; 70_000]);
-    let follower = cluster.doors(1 - cluster.leader(0));
-    relayed(cluster, key, "/co/eng/f", b"text");
+    let follower = cluster.doors(relayed(cluster, key, "/co/eng/f", b"text").0);
     let rest = "Content-Length: 70000\r\nExpect: 100-continue\r\n\r\n";
     let mut upload = begin(&follower, key, "PUT /api/v2/files/co/eng/late", rest);
     assert!(head_of(&mut upload).starts_with("HTTP/1.1 100"));
@@ -58,7 +57,10 @@ fn relayed_changes_follow_the_rules_above(cluster: &Cluster) {
     cluster.move_zone("web", &[1]);
     let created = patiently(&admin, "keys create ann --rights read-write");
     let ann = created.trim();
-    let relaying = || relayed(cluster, ann, "/co/eng/f", b"text").0;
+    let relaying = || {
+        let (node, _) = relayed(cluster, ann, "/co/eng/f", b"text");
+        cluster.http(node).with_key(ann)
+    };
 
     for path in ["/co/eng/large", "/co/eng/web/large"] {
         relayed(cluster, ann, path, &large).1.ok();

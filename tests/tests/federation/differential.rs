@@ -273,7 +273,8 @@ impl Trial<'_> {
         }
         let operation = json_operations().find(|it| it.row.name == name).unwrap();
         let split = send(split, operation, &request);
-        if split.status == 501 && names(&self.plan.within_one_zone, operation) {
+        let is_locked = split.status == 409 && split.body.to_string().contains("locked or open");
+        if (split.status == 501 || is_locked) && names(&self.plan.within_one_zone, operation) {
             return false;
         }
         let plain = send(plain, operation, &request);

@@ -100,6 +100,11 @@ fn a_directory_that_arrives_triggers_for_the_files_of_its_subzones() {
             "/in/d/c/1 /in/d/2 /in/d/3",
         ),
         ("write /in/d/c/4 x; write /in/d/5 x", "/in/d/c/4 /in/d/5"),
+        ("write /in/d/c/6 x; rm -r /in/d/c", "/in/d/c/6"),
+        (
+            "write /in/d/7 x; mv /in/d /away; write /away/8 x",
+            "/in/d/7",
+        ),
     ] {
         super::all(&admin, script);
         expected.extend(paths.split(' '));

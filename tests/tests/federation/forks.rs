@@ -16,10 +16,8 @@ fn a_fork_includes_nested_subzones_and_keeps_their_restrictions() {
     );
     all(
         &admin,
-        "restrict /co/a/hr; fork /co /early; rm /early/a/b/f",
+        "restrict /co/a/hr; zones split /co/a; zones split /co/a/b",
     );
-    all(&admin, "zones split /co/a; zones split /co/a/b");
-    refused(&admin, "merge /early", "became a zone");
     let tree = ok(&admin, "ls -R /co");
     let ann = node.cli_with(&secret);
     all(
@@ -74,8 +72,63 @@ fn a_fork_includes_nested_subzones_and_keeps_their_restrictions() {
 
     ok(&admin, "zones create other --at /co/a/b/other");
     refused(&admin, "fork /co /try", "contains a mount");
-    assert_eq!(lines(&admin, "ls /"), ["co/", "early/"]);
+    assert_eq!(lines(&admin, "ls /"), ["co/"]);
     assert!(!ok(&admin, "--zone a ls /").contains("subfork"));
+}
+
+#[test]
+fn a_split_strands_no_work_in_earlier_forks() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    all(
+        &cli,
+        "write -p /co/old/b/f one; write /co/g one; write /co/h one; write /co/i one",
+    );
+    all(
+        &cli,
+        "fork /co /above; fork /co/old /at; fork /co/old/b /inside; fork /co /beside",
+    );
+    all(
+        &cli,
+        "fork /beside /second; fork /co /co.run-1; mv /co/old /co/a; mv /co/h /co/a/h",
+    );
+    all(
+        &cli,
+        "rm /above/h; write /at/n new; write /inside/f two; rm /second/old/b/f; write /beside/g two",
+    );
+    refused(
+        &cli,
+        "zones split /co/a",
+        ": /above, /at, /inside, /second;",
+    );
+    all(
+        &cli,
+        "merge /above; --session s merge /at; merge /inside; rm -r /second",
+    );
+    refused(&cli, "zones split /co/a", ": /co.run-1");
+    all(
+        &cli,
+        "rm -r /co.run-1; zones split /co/a; merge /beside; merge /at; merge /inside",
+    );
+    assert_eq!(ok(&cli, "cat /co/g"), "two");
+
+    all(&cli, "rm /above/old/b/f; rm /at/n; rm /inside/f");
+    for fork in ["/above", "/at", "/inside"] {
+        refused(&cli, &format!("merge {fork}"), "became a zone");
+    }
+    ok(&cli, "undo --session s");
+    refused(&cli, "merge /at", "was undone");
+    all(&cli, "mv /co/i /co/a/i; rm /beside/i");
+    cli.fails(["merge", "/beside"]);
+
+    all(&cli, "fork /co /late; rm /late/a/b/f");
+    refused(&cli, "zones split /co/a/b", "`nexus rm -r`: /late");
+    all(
+        &cli,
+        "zones split /co/a/b --independent; mv /co/a/b /co/a/c",
+    );
+    refused(&cli, "merge /late", "became a zone");
 }
 
 #[test]

@@ -88,7 +88,10 @@ fn earlier_states_keep_their_roles_and_are_erased_in_every_zone() {
         &ann,
         "write -p /memories/zone/note.md one; write /memories/zone/note.md two",
     );
-    all(&admin, "write -p /co/left/f one; write /co/denied one");
+    all(
+        &admin,
+        "write -p /co/left/f one; write -p /co/denied/f one; write -p /co/later/f one; write -p /came/f one",
+    );
     let then = node.http().revision();
     ok(&ann, "write /co/f two");
     let write = node.http().revision();
@@ -96,7 +99,10 @@ fn earlier_states_keep_their_roles_and_are_erased_in_every_zone() {
         &admin,
         "rm -r /co/hr; --session moves mv /co/out /out; --session moves mv /in /co/in",
     );
-    all(&admin, "mv /co/left /left; mv /co/denied /denied");
+    all(
+        &admin,
+        "mv /co/left /left; mv /co/denied /denied; mv /came /co/came",
+    );
     all(&admin, "zones split /co; zones split /memories");
     all(
         &admin,
@@ -107,10 +113,19 @@ fn earlier_states_keep_their_roles_and_are_erased_in_every_zone() {
     assert_eq!(ok(&ann, "cat /co/f"), "one");
     refused(&ann, &format!("undo {write}"), "already been undone");
     assert!(!ok(&ann, "log /co").contains("pay"));
-    for path in ["hr/pay", "left/f", "denied"] {
+    all(&admin, "mv /co/later /later; restrict /later");
+    refused(
+        &ann,
+        &format!("cat /co/later/f --at {then}"),
+        "no such file",
+    );
+    for path in ["hr/pay", "left/f", "denied/f"] {
         let restore = format!("restore /co/{path} --to {then}");
         refused(&ann, &restore, "no such file");
     }
+
+    ok(&admin, "restrict /co/came");
+    refused(&ann, &format!("cat /came/f --at {then}"), "no such file");
 
     // No zone can move a file back across the border, so none may remove it.
     let undo = admin.run(["undo", "--session", "moves"]);
@@ -118,7 +133,7 @@ fn earlier_states_keep_their_roles_and_are_erased_in_every_zone() {
         String::from_utf8_lossy(&undo.stdout).contains("move it back"),
         "{undo:?}"
     );
-    assert_eq!(lines(&admin, "ls /co"), ["f", "in"]);
+    assert_eq!(lines(&admin, "ls /co"), ["came/", "f", "in"]);
 
     all(
         &ann,

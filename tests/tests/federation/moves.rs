@@ -205,7 +205,7 @@ fn a_move_within_one_tree_is_a_rename() {
     );
     refused(&cli, "restore /d --to s", "moved here from another zone");
     run(&cli, &["rm /a/f", "restore /d --to s"]);
-    assert_eq!([ok(&cli, "cat /a/f"), ok(&cli, "ls /d")], ["two", ""]);
+    assert_eq!([ok(&cli, "cat /a/f"), ok(&cli, "ls /d")], ["three", ""]);
     ok(&cli, "erase /d/f --yes");
     assert_eq!(ok(&cli, &first), "one");
     ok(&cli, "erase /a/f --yes");
@@ -227,4 +227,46 @@ fn a_move_within_one_tree_is_a_rename() {
     ok(&cli, "write /a/own/l 2");
     ok(&ann, "undo --last");
     assert_eq!([ok(&ann, "cat /d/own/l"), ok(&ann, "ls /a")], ["2", ""]);
+    undo_after_later_work(&cli);
+}
+
+/// Needs the subzones `/a` and `/b`.
+fn undo_after_later_work(cli: &Cli) {
+    run(
+        cli,
+        &[
+            "write -p /o/f 1",
+            "--session add mv /o /a/o",
+            "write /a/o/g 2",
+        ],
+    );
+    refused(cli, "undo --session add --path /a", "both places");
+    ok(cli, "undo --session add");
+    assert_eq!([ok(cli, "ls /o"), ok(cli, "ls /a")], ["f\ng", ""]);
+
+    run(cli, &["--session rm rm /o/f", "mv /o /b/o"]);
+    assert!(said(cli, "undo --session rm").contains("move it back"));
+    run(cli, &["mv /b/o /o", "undo --session rm"]);
+    assert_eq!(ok(cli, "ls /o"), "f\ng");
+
+    run(
+        cli,
+        &[
+            "snapshots create /o before",
+            "mv /o/f /f",
+            "--session on mv /f /a/f",
+            "mv /a/f /b/f",
+        ],
+    );
+    refused(cli, "undo --session on", "moved it on");
+    ok(cli, "restore /o --to before");
+    assert_eq!([ok(cli, "cat /o/f"), ok(cli, "ls /b")], ["1", ""]);
+
+    run(cli, &["share /o/g --with bob", "--session go mv /o/g /b/g"]);
+    let undone = ok(cli, "undo --session go");
+    ok(cli, "unshare /o/g --with bob");
+    for redo in undone.split('`').filter_map(|it| it.strip_prefix("nexus ")) {
+        said(cli, redo);
+    }
+    assert!(!ok(cli, "who /b/g").contains("bob"));
 }

@@ -70,6 +70,8 @@ fn links_and_comparisons_pass_subzones_and_end_at_borders() {
     };
     assert!(leaving_out("duplicates?path=/", "/co/other").contains(r#"["/co/in/f","/in/f"]"#));
     assert!(leaving_out("storage?path=/co", "/co/other").contains(r#""/co/in""#));
+    let lineage = http.get("/api/v2/lineage?path=/in/f").ok();
+    assert!(lineage.header("x-nexus-left-out").starts_with("/co"));
     for route in [
         "log",
         "activity?since=1",

@@ -77,6 +77,50 @@ fn a_subzone_is_removed_like_a_directory() {
 }
 
 #[test]
+fn work_on_a_removed_or_renamed_subzone_is_taken_back() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    all(
+        &admin,
+        "write -p /p/s/d/f one; write /p/top one; zones split /p/s",
+    );
+    all(&admin, "--session a rm -r /p/s; mkdir /p/s");
+    admin.fails(["undo", "--session", "a"]);
+    ok(&admin, "undo --session a --discard /p/s");
+    all(
+        &admin,
+        "--session b mv /p/top /p/s/top; --session b rm -r /p/s",
+    );
+    all(
+        &admin,
+        "undo --session b --dry-run; undo --session b --path /p",
+    );
+    assert_eq!(lines(&admin, "ls /p"), ["s/", "top"]);
+
+    all(
+        &admin,
+        "--session c mv /p/s /p/t; --session c write /p/t/d/f two",
+    );
+    for advice in ok(&admin, "undo --session c").split('`') {
+        if let Some(redo) = advice.strip_prefix("nexus ") {
+            ok(&admin, redo);
+        }
+    }
+    all(
+        &admin,
+        "rm /p/t/d/f; rm /p/t/d; rm /p/t; restore /p/t --deleted",
+    );
+    assert_eq!(ok(&admin, "cat /p/t/d/f"), "two");
+
+    all(
+        &admin,
+        "write -p /q/u/d/f secret; zones split /q/u; mv /q/u/d /q/d; rm -r /q/u",
+    );
+    assert!(!ok(&admin, "erase /q/d --yes").contains("erase them too"));
+}
+
+#[test]
 fn a_mount_point_is_hidden_once_nothing_in_it_is_shared() {
     let home = Home::new();
     let node = home.start();

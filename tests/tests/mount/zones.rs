@@ -7,7 +7,7 @@ use rustix::io::Errno;
 
 use super::remote::{Remote, errno};
 use crate::federation::mount_both;
-use crate::sharing::{key, ok};
+use crate::sharing::{key, ok, refused};
 
 #[test]
 fn programs_see_one_tree_whose_borders_are_like_those_of_disks() {
@@ -230,15 +230,31 @@ fn renames_between_subzones_are_like_those_on_a_disk() {
         mounted.unmount();
     }
 
-    sh(&own, "echo 1 > linked && ln linked twice");
+    sh(
+        &own,
+        "echo 1 > linked && ln linked twice && mkdir used && touch leased",
+    );
+    let rename = |name| errno(fs::rename(own.join(name), own.join("c/f")));
+    assert_eq!(rename("linked"), Errno::XDEV.raw_os_error());
+    sh(&own, "mkdir -p big/hr && truncate -s 33M big/f");
+    for (top, inside) in [("big", "/big/hr"), ("a", "/a/b/d")] {
+        assert_eq!(rename(top), Errno::XDEV.raw_os_error());
+        ok(&cli, &format!("restrict {inside}"));
+        assert_eq!(rename(top), Errno::OPNOTSUPP.raw_os_error());
+        refused(&cli, &format!("mv /{top} /c/f"), "would lose restrictions");
+    }
     let locked = fs::File::create(own.join("locked")).unwrap();
     locked.lock().unwrap();
-    for name in ["linked", "locked"] {
-        assert_eq!(
-            errno(fs::rename(own.join(name), own.join("c/f"))),
-            Errno::XDEV.raw_os_error()
-        );
-    }
-    drop(locked);
+    assert_eq!(rename("locked"), Errno::BUSY.raw_os_error());
+    ok(&cli, "--session work mv /leased /a/leased");
+    ok(&cli, "locks acquire /a/leased --ttl 1h");
+    refused(&cli, "undo --session work", "locked or open for writing");
+    refused(&cli, "mv /a/leased /c/f", "locked or open for writing");
+    let open = fs::File::create(own.join("used/open")).unwrap();
+    refused(&cli, "mv /used /c/f", "/used/open");
+    // A directory that would be copied and removed is refused too.
+    sh(&own, "mv linked twice used");
+    assert_eq!(rename("used"), Errno::BUSY.raw_os_error());
+    drop((locked, open));
     assert!(node.stop().success());
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use nexus_api::At;
+use nexus_api::{At, ReadLog, ask};
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::crossing::promptly;
 use nexus_dispatch::requests::{Feed, Inspect, Watch, WatchStart};
@@ -163,6 +163,38 @@ impl Reading {
         }
     }
 
+    /// Reads the changes up to the move or the removal, after `since`, that took the mount from its path.
+    pub(super) async fn drain(&mut self, since: i64) -> Result<()> {
+        self.pass_on_arrival().await?;
+        let (of, tree) = (Arc::clone(&self.of), self.context().client(&self.files)?);
+        let since = since.max(self.place.arrival.time);
+        let left = arrival::find(&tree, &self.above, &self.mount, since, arrival::leaving);
+        let Some((left, _)) = left.await? else {
+            return Ok(());
+        };
+        let after = FeedPosition::from(self.place.after).whole_until();
+        let mut request = ask!(ReadLog {
+            since: Some(nexus_fs::At::Revision(after).to_string().into()),
+            in_parts: true,
+        });
+        loop {
+            let page = self.zone()?.call(request.clone()).await?;
+            for record in page.records {
+                let mut record = Record::try_from(record)?;
+                if record.time.0 > left.time.0 {
+                    return Ok(());
+                }
+                if self.rewrite(&mut record) && !is_split(&record) {
+                    of.subscriber.read(self, &record).await?;
+                }
+            }
+            request.cursor = page.next;
+            if request.cursor.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
     async fn has_moved(&self) -> Result<bool> {
         let tree = self.context().client(&self.files)?;
         for (depth, zone) in self.above.iter().enumerate() {
@@ -216,7 +248,7 @@ impl Reading {
             return Ok(());
         };
         let (tree, mut place) = (self.context().client(&self.files)?, self.place.clone());
-        let found = arrival::find(&tree, &self.above, &self.mount, since).await?;
+        let found = arrival::find(&tree, &self.above, &self.mount, since, arrival::coming).await?;
         if let Some((record, change)) = found {
             let skew = if change.kind == ChangeKind::DirCreate {
                 CLOCK_SKEW

@@ -238,7 +238,8 @@ fn explanation(kind: &str) -> &'static str {
         "changed" => "the fork removed it, but the target changed it",
         "added" => "both sides created it, with different contents",
         "renamed" => {
-            "the fork moved it, but the target moved or removed it or its new directory, or uses its new name"
+            "the fork moved it, but the target moved or removed it or its new directory, or uses its new name; \
+             or the fork removed it, but the target moved it to another zone"
         }
         "kind" => "the two sides have different types of file here",
         _ => "both sides changed it",

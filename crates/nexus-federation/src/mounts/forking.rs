@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use nexus_api::crossing::{Outward, Rewriter};
 use nexus_api::path::{below, is_within};
-use nexus_api::run_forks::{SUBFORK, subfork_path};
+use nexus_api::run_forks::{SUBFORK, subfork_of, subfork_path};
 use nexus_api::{Changed, MakeFork, Merge, MergeReport, Right, ask};
 use nexus_fs::{ForkOptions, Ino, MergeOptions, MountPoint, RemoveOptions};
 use nexus_kernel::{Error, Kind, Result};
@@ -105,7 +105,38 @@ impl Site {
         match call {
             ForkCall::Create { id, origin } => self.make_subfork(&id, &origin).await.map(encode),
             ForkCall::Merge(merge) => self.merge_as_guest(*merge).await.map(Proto).map(encode),
+            ForkCall::HasUndone(commit) => {
+                let files = self.state.files(&Context::system());
+                let is_undone = files.has_undone_merge(commit).await?
+                    || self.is_undone_in(self.state.subzones(), commit).await?;
+                Ok(encode(is_undone))
+            }
+            ForkCall::Whole(id) => {
+                let mounts = self.state.mounts.all();
+                let point = mounts.values().find(|it| it.reference == id);
+                match point {
+                    Some(point) => self.whole_fork(Ino(point.ino)).await.map(encode),
+                    None => Ok(Value::Null),
+                }
+            }
         }
+    }
+
+    /// Returns the path in the tree of the fork that has an inode, in itself or in a subfork, and whether it
+    /// is a run fork.
+    pub(crate) async fn whole_fork(&self, ino: Ino) -> Result<Option<(String, bool)>> {
+        let (state, files) = (&self.state, self.state.files(&Context::system()));
+        let Some((path, is_run)) = files.fork_of_inode(ino).await? else {
+            return Ok(None);
+        };
+        if let Some(reference) = subfork_of(&path).and_then(|id| state.references.get(id))
+            && let Some(parent) = &reference.holder
+        {
+            let call = Call::Fork(ForkCall::Whole(reference.id.clone()));
+            return self.try_call(parent, call).await.map(Option::flatten);
+        }
+        let path = state.shares.placement().in_tree(&path).into_owned();
+        Ok(Some((path, is_run)))
     }
 
     /// Forks a directory of this zone and the subzones in it. After a failure, the fork is removed.
@@ -195,6 +226,42 @@ impl Site {
             .put(&system, id, || Ok(reference))
             .await
             .map(drop)
+    }
+
+    /// Refuses a fork whose last merge preceded a split and was undone in the new zone. This zone would not
+    /// know that those changes are to be merged again.
+    pub(crate) async fn check_last_merge(&self, who: &Context, request: &Merge) -> Result<()> {
+        let (files, mut subzones) = (self.state.files(who), self.state.subzones());
+        if subzones.is_empty() {
+            return Ok(());
+        }
+        let (commit, points) = match files.last_merge(&request.fork, request.into.clone()).await {
+            Ok(Some(last)) => last,
+            Err(error) if error.kind() == Kind::Unavailable => return Err(error),
+            // The merge itself reports a bad request, or passes it on to another zone.
+            _ => return Ok(()),
+        };
+        subzones.retain(|it| points.contains(&it.ino));
+        match self.is_undone_in(subzones, commit).await? {
+            true => Err(Error::conflict(
+                "the fork's last merge was undone in a directory that has since become a zone, and cannot \
+                 be repeated there, so nothing was merged; undo that undo, or copy the files with `nexus cp`",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    async fn is_undone_in(&self, subzones: Vec<Arc<MountRecord>>, commit: u64) -> Result<bool> {
+        for mount in subzones {
+            let call = Call::Fork(ForkCall::HasUndone(commit));
+            if mount.split.as_ref().is_some_and(|it| commit <= it.revision)
+                && let Some(zone) = mount.label()
+                && self.try_call::<bool>(&zone, call).await? == Some(true)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Merges a fork and its subforks, unless a dry run finds a conflict in any of their zones.
@@ -342,6 +409,7 @@ impl Site {
             ..Reference::clone(&into)
         };
         merge.claim.admit(&self.state, &both, &mut who).await?;
+        self.check_last_merge(&who, &request).await?;
         match self.merge_each_zone(&who, request.clone()).await {
             // The caller needs no role in a subzone in which the fork changes nothing.
             Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => {

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 
 use nexus_api::ZONE_MOUNT;
+use nexus_fs::At;
 use nexus_fs::across_zones::{MoveRecord, Stay};
-use nexus_kernel::{Error, Result, Revision};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use serde::de::DeserializeOwned;
@@ -120,6 +121,8 @@ impl Site {
                 }
                 files.check_may_leave(inos[0]).await.map(encode)
             }
+            MoveCall::FindInUse(top, id) => files.find_in_use(top, id.as_deref()).await.map(encode),
+            MoveCall::HasBarriers(path) => self.has_barriers(&path).await.map(encode),
             MoveCall::Reserve(count) => {
                 let mut inos = Vec::new();
                 for _ in 0..count {
@@ -136,11 +139,16 @@ impl Site {
                 }
                 Ok(Value::Null)
             }
+            MoveCall::MirrorRoles(from, ino, roles) => {
+                self.mirror_roles(&from, ino, &roles).await.map(encode)
+            }
             MoveCall::Changed(operations) => {
                 let operations = Vec::from_iter(operations.into_iter().map(Revision));
                 files.changed_across_zones(&operations).await.map(encode)
             }
             MoveCall::EndOf(revision) => files.end_of_revision(revision).await.map(encode),
+            MoveCall::PathAt(ino, time) => files.path_at_time(ino, time).await.map(encode),
+            MoveCall::Departures(ino) => files.departures_of(ino).await.map(encode),
             MoveCall::Since(path, time) => self
                 .describe_own(files.moved_since(&path, time).await?)
                 .await
@@ -164,6 +172,58 @@ impl Site {
                 Ok(encode((Proto(saves), origin)))
             }
         }
+    }
+
+    #[compile_once]
+    async fn has_barriers(&self, path: &str) -> Result<bool> {
+        let (state, files) = (&self.state, self.state.files(&Context::system()));
+        let top = files.lstat(path, At::Latest).await?.ino.0;
+        for mount in state.subzones() {
+            let way = state.zone.places().way_to(mount.ino).await?;
+            let call = Call::Move(MoveCall::HasBarriers("/".to_owned()));
+            if way.is_some_and(|(_, way)| way.contains(&top))
+                && let Some(zone) = mount.label()
+                && self.call::<bool>(&zone, call).await?
+            {
+                return Ok(true);
+            }
+        }
+        state.shares.has_barriers(top).await
+    }
+
+    /// Passes an inode's roles along the splits that copied its history, away from the zone `from`.
+    #[compile_once]
+    async fn mirror_roles(&self, from: &str, ino: u64, roles: &[String]) -> Result<()> {
+        let (state, files) = (&self.state, self.state.files(&Context::system()));
+        let mut zones = Vec::from_iter(state.parent().map(|it| (it.zone, 0)));
+        for mount in state.subzones() {
+            zones.extend(mount.label().zip(mount.split.map(|it| it.former)));
+        }
+        if from != state.name {
+            let Some(top) = zones.iter().find(|it| it.0 == from).map(|it| it.1) else {
+                return Ok(());
+            };
+            if !files.is_left_behind(ino, top).await? {
+                return Ok(());
+            }
+            match state
+                .shares
+                .set_carried_roles(ino, &state.name, roles)
+                .await
+            {
+                // The file is open to everyone, in a way that this zone cannot write.
+                Err(error) if error.kind() == Kind::Unsupported => {}
+                set => set?,
+            }
+        }
+        let tops = files.subzones_with_past(ino).await?;
+        for (zone, top) in zones {
+            if zone != from && (top == 0 || tops.contains(&top)) {
+                let call = MoveCall::MirrorRoles(state.name.clone(), ino, roles.to_vec());
+                self.call::<()>(&zone, Call::Move(call)).await?;
+            }
+        }
+        Ok(())
     }
 
     #[compile_once]

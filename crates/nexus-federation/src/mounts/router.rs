@@ -5,14 +5,18 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
 use futures::{StreamExt, stream};
-use nexus_api::{At, Batch, Rename, ReplicationLevel, Right, Whoami, ZONE_MOUNT};
-use nexus_dispatch::requests::{Body, Feed, WriteFile};
+use nexus_api::{
+    At, Batch, ListDirectory, ListMounts, ReadLog, Rename, ReplicationLevel, Right, Whoami,
+    ZONE_MOUNT,
+};
+use nexus_dispatch::requests::{Body, Feed, Inspect, WriteFile};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, LeftOut, Request};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
 use crate::mounts::feeds;
+use crate::mounts::itinerary::Itinerary;
 use crate::mounts::mapping::split_resource;
 use crate::mounts::space::{Point, Space};
 use crate::transport::claim;
@@ -110,7 +114,17 @@ impl Router {
             .first()
             .filter(|_| request.get::<Whoami>().is_none())
         {
-            let point = self.space.point(&caller.context, *first).await?;
+            let point = match self.space.point(&caller.context, *first).await {
+                Err(error) if !self.space.is_composed() && reads_past(&request) => {
+                    let removed =
+                        Box::pin(self.space.site().removed_points(&caller.context)).await?;
+                    removed
+                        .into_iter()
+                        .find(|it| it.mount.ino == *first)
+                        .ok_or(error)?
+                }
+                point => point?,
+            };
             let answer = point.dispatch_via(caller, request).await?;
             return self.guarded(&caller.context, point, answer);
         }
@@ -137,6 +151,8 @@ impl Router {
         self.descend_keys(&caller.context, &mut request).await?;
         match self.locate(&caller.context, &mut request).await? {
             Route::Through(point) => point.dispatch(caller, request).await,
+            // The mount point has moved since the request was accepted.
+            _ if self.space.site().state.is_relaying() => Err(Itinerary::decline()),
             Route::Here => self.here(caller, request).await,
             Route::Apart(_)
                 if request.get::<Batch>().is_some() || request.get::<Rename>().is_some() =>
@@ -263,6 +279,16 @@ impl Router {
         let caller = Caller::new(who.clone());
         Ok(self.body_of(self.serve(&caller, AnyRequest::new(request)).await?))
     }
+}
+
+/// Returns whether automation needs a request to report the last changes of a removed subzone.
+fn reads_past(request: &AnyRequest) -> bool {
+    request.get::<ReadLog>().is_some()
+        || request.get::<Inspect>().is_some()
+        || request.get::<ListMounts>().is_some()
+        || request
+            .get::<ListDirectory>()
+            .is_some_and(|it| it.at != At::latest())
 }
 
 /// Refuses a change in this zone that is fenced by a lock of a mounted zone.

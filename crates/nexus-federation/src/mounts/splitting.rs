@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_api::{Restrict, Role, Share, SplitZone, Unshare, ZoneSplit};
 use nexus_dispatch::AnyRequest;
-use nexus_fs::{At, Ino, PausedSplit, ProgressEdits, Split};
+use nexus_fs::{Ino, PausedSplit, ProgressEdits, Split};
 use nexus_kernel::{Durability, Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -20,6 +20,7 @@ use crate::site::{Site, no_such_zone};
 use crate::transport::calls::{Call, RootCall, not_applied};
 use crate::transport::sent::{Proto, SentContext};
 
+mod forks;
 mod queues;
 mod unfinished;
 mod workspaces;
@@ -37,8 +38,6 @@ const NAMED_MAX: usize = 10;
 pub(crate) struct Narrowing {
     /// The subject that loses access, or `None` for a restriction.
     subject: Option<String>,
-    /// The path of a denial or a restriction.
-    barrier: Option<String>,
 }
 
 impl Narrowing {
@@ -48,10 +47,10 @@ impl Narrowing {
             .filter(|share| share.role == Role::Denied);
         let subject = denial.map(|share| &share.with);
         let subject = subject.or_else(|| request.get::<Unshare>().map(|unshare| &unshare.with));
-        let restricted = request.get::<Restrict>().filter(|it| !it.lift);
-        let barrier = denial.map(|it| &it.path).or(restricted.map(|it| &it.path));
-        (subject.is_some() || barrier.is_some()).then(|| Self {
-            barrier: barrier.cloned(),
+        let restricts = request
+            .get::<Restrict>()
+            .is_some_and(|restrict| !restrict.lift);
+        (subject.is_some() || restricts).then(|| Self {
             subject: subject.cloned(),
         })
     }
@@ -140,53 +139,16 @@ impl Site {
     }
 
     /// After access was taken away in a zone that a split made, closes that zone's earlier history,
-    /// which stayed in its parent, to the same subject. So it does with a file's history in subzones.
+    /// which stayed in its parent, to the same subject.
     pub(crate) async fn narrow_history(&self, who: &Context, narrowing: Narrowing) -> Result<()> {
         let narrowed = async {
             for (parent, split) in self.split_from().await? {
                 self.narrow_in(who, &parent, split.former, &narrowing)
                     .await?;
             }
-            let has_subzones = !self.state.subzones().is_empty();
-            let Some(path) = narrowing.barrier.as_ref().filter(|_| has_subzones) else {
-                return Ok(());
-            };
-            let files = self.state.files(&Context::system());
-            let ino = match files.stat(path, At::Latest).await {
-                Ok(stat) => stat.ino.0,
-                Err(error) if error.kind() == Kind::Unavailable => return Err(error),
-                // The path leads to another zone.
-                Err(_) => return Ok(()),
-            };
-            self.close_in_subzones(ino, narrowing.subject.as_deref())
-                .await
+            Ok(())
         };
         narrowed.await.map_err(Error::outcome_unknown)
-    }
-
-    /// Repeats a denial or a restriction in the subzones whose directories a file left before their splits.
-    async fn close_in_subzones(&self, former: u64, subject: Option<&str>) -> Result<()> {
-        let state = &self.state;
-        let mut tops = state.files(&Context::system()).handed_with(former).await?;
-        tops.retain(|it| it.0 != former);
-        for mount in state.subzones() {
-            if let Some((split, zone)) = mount.split.zip(mount.label())
-                && tops.iter().any(|it| it.0 == split.former)
-            {
-                let subject = match subject {
-                    Some(id) if !id.contains(':') => Some(state.shares.full_name(id).await?),
-                    name => name.map(str::to_owned),
-                };
-                let abroad = |it: String| names::of_actor(&it, |id| names::abroad(&state.name, id));
-                let close = Call::CloseHistory {
-                    who: SentContext(Context::system()),
-                    former,
-                    subject: subject.map(abroad),
-                };
-                self.call::<()>(&zone, close).await?;
-            }
-        }
-        Ok(())
     }
 
     async fn narrow_in(
@@ -227,7 +189,7 @@ impl Site {
         close(Some(at_home)).await
     }
 
-    /// Denies a subject the history of an inode that has left this zone, or restricts that history.
+    /// Denies a subject the history of a directory that was split off, or restricts that history.
     pub(crate) async fn close_history(
         &self,
         who: Context,
@@ -235,17 +197,14 @@ impl Site {
         subject: Option<String>,
     ) -> Result<()> {
         let shares = &self.state.shares;
-        match subject.as_deref() {
-            // A restore has made it a separate file.
-            _ if self.state.path_of(former).await?.is_some() => {}
+        match subject {
             Some(subject) => {
                 shares
-                    .set_role(&who, (former, subject, Role::Denied), true)
-                    .await?;
+                    .set_role(&who, (former, &subject, Role::Denied), true)
+                    .await
             }
-            None => shares.restrict_former(former).await?,
+            None => shares.restrict_former(former).await,
         }
-        self.close_in_subzones(former, subject.as_deref()).await
     }
 }
 
@@ -260,6 +219,7 @@ impl Place {
             .check_split(&self.path)
             .await?;
         self.site.check_not_mounted_elsewhere(top).await?;
+        forks::check(&self.site, top, kind).await?;
         let name = name.unwrap_or_else(|| name_after(&self.written));
         if name.is_empty() {
             return Err(Error::invalid(
@@ -377,7 +337,7 @@ impl Place {
         }
         split.copy().await?;
         let mut attempt = 0;
-        loop {
+        let about_forks = loop {
             attempt += 1;
             split.copy().await?;
             let no_snapshots = state.snapshot_changes.write().await;
@@ -387,10 +347,11 @@ impl Place {
             }
             drop(no_snapshots);
             tokio::time::sleep(PAUSE_AGAIN_AFTER).await;
-        }
+        };
         state.inheritance.note_change();
         site.hand_down_to_all().await;
         let mut warnings = warnings(&split, &self.written, kind);
+        warnings.extend(about_forks);
         if state.zone.byte_limits().1.is_some() {
             warnings.push(format!(
                 "the storage quota of the old zone does not count the new one; set one with `nexus \
@@ -435,7 +396,7 @@ impl Place {
             .await
     }
 
-    /// Copies the roles, and replaces the directory with the mount point.
+    /// Copies the roles, and replaces the directory with the mount point. Returns any warning about forks.
     async fn complete(
         &self,
         mut paused: PausedSplit<'_>,
@@ -443,9 +404,10 @@ impl Place {
         top: Ino,
         mount: &MountRecord,
         kind: SplitKind,
-    ) -> Result<()> {
+    ) -> Result<Option<String>> {
         let state = &self.site.state;
         self.site.check_not_mounted_elsewhere(top).await?;
+        let about_forks = forks::check(&self.site, top, kind).await?;
         let way = state.zone.places().way_to(top.0).await?;
         let (path, chain) =
             way.ok_or_else(|| Error::conflict("the directory was removed during the split"))?;
@@ -480,7 +442,8 @@ impl Place {
         let operation = (kind == SplitKind::Subzone).then_some(nexus_types::Record::SPLIT);
         paused
             .replace_with(Ino(mount.ino), setting, operation)
-            .await
+            .await?;
+        Ok(about_forks)
     }
 }
 
@@ -513,9 +476,6 @@ fn warnings(split: &Split, path: &str, kind: SplitKind) -> Vec<String> {
             "the hooks, quotas, retention policies, workflows, webhooks, public links and memories of \
              the old zone no longer apply below {path}, and nor do later changes of its roles"
         ));
-    }
-    if let Some(forks) = split.forks().chunks(NAMED_MAX).next() {
-        warnings.push(format!("earlier forks cannot be merged below {path}, so copy their changes with `nexus cp`: {}", forks.join(", ")));
     }
     let named = |paths: &[String]| {
         let first = paths.iter().take(NAMED_MAX);

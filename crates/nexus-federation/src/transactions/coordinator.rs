@@ -14,9 +14,10 @@ use nexus_services::task::run_to_completion;
 use tokio::time::Instant;
 
 use super::plan::{Carried, Part};
-use super::{BatchPart, TransactionCall};
+use super::{BatchPart, Destination, TransactionCall};
 use crate::mounts::router::Router;
 use crate::transport::calls::{Call, decode, not_applied};
+use crate::transport::messages::MoveCall;
 use crate::transport::sent::Proto;
 
 /// How often a transaction starts, if it fails only because of concurrent changes.
@@ -58,6 +59,41 @@ impl Router {
         }))
     }
 
+    /// Clients copy and remove upon the fact `zone_mount`, and FUSE also upon `links`. Both are withheld if
+    /// the copy would lose a restriction or a denial.
+    async fn explain_failure(&self, mut error: Error, in_tree: &[Destination]) -> Error {
+        // A file that takes too long to arrive can still be copied.
+        if error.fact(MAY_RESTART).is_some() {
+            error = error.with(ZONE_MOUNT, true);
+        }
+        if in_tree.is_empty() || error.fact(ZONE_MOUNT).or(error.fact("links")).is_none() {
+            return error;
+        }
+        for source in in_tree {
+            let call = MoveCall::HasBarriers(source.path.clone());
+            match self
+                .space
+                .site()
+                .ask_about_moves::<bool>(&source.zone, call)
+                .await
+            {
+                Ok(false) => {}
+                Ok(true) => {
+                    let why = error.message().split(';').next().unwrap_or_default();
+                    return Error::unsupported(format!(
+                        "{why}, and a copy would lose restrictions or denials; move it in parts, or \
+                         set them at the destination and then copy and remove"
+                    ));
+                }
+                Err(why) => {
+                    let message = "cannot check the move for restrictions and denials; try again";
+                    return Error::unavailable(message).because(why);
+                }
+            }
+        }
+        error.with(ONE_TREE, true)
+    }
+
     async fn transact(&self, caller: &Caller, steps: &[BatchStep]) -> Result<Vec<Changed>> {
         if steps.len() > BATCH_STEPS_MAX {
             return Err(
@@ -80,12 +116,7 @@ impl Router {
             let outcome = transaction
                 .run_with_roles(plan.failure, &plan.carried)
                 .await;
-            match outcome.map_err(|error| {
-                match error.fact(ZONE_MOUNT).or(error.fact(MAY_RESTART)) {
-                    Some(_) if plan.is_in_tree => error.with(ONE_TREE, true),
-                    _ => error,
-                }
-            }) {
+            match outcome {
                 Err(error)
                     if error.fact(MAY_RESTART).is_some()
                         && attempts < ATTEMPTS_MAX
@@ -93,12 +124,9 @@ impl Router {
                 {
                     attempts += 1;
                 }
-                // A file that takes too long to arrive can still be copied, as `nexus mv` then does.
-                Err(error) if error.fact(MAY_RESTART).is_some() => {
-                    return Err(error.with(ZONE_MOUNT, true));
-                }
-                results => {
-                    let mut changes = transaction.in_order(results?);
+                Err(error) => return Err(self.explain_failure(error, &plan.in_tree).await),
+                Ok(results) => {
+                    let mut changes = transaction.in_order(results);
                     transaction.report_grants().await;
                     self.after_transfers(&caller.context, intents);
                     for (position, warning) in plan.warnings {

@@ -51,8 +51,8 @@ pub(super) struct Plan {
     /// The warnings of the steps that change zones, each with its position.
     pub warnings: Vec<(usize, String)>,
     pub carried: Vec<Carried>,
-    /// Whether something moves between the zones of one tree.
-    pub is_in_tree: bool,
+    /// The sources, visible to the caller, of the moves between the zones of one tree.
+    pub in_tree: Vec<Destination>,
     moved_bytes: u64,
 }
 
@@ -264,14 +264,21 @@ impl Router {
                 true => Way::AcrossBorder,
                 false => Way::Copy,
             };
-            plan.is_in_tree |= way == Way::InTree;
             let mut sources = vec![Source::between(from.clone(), to.clone())];
             if plan.failure.is_none() {
                 let how = (way, steps.len() == 1);
-                match self
+                let mut read = self
                     .read_sources(who, [&old, &new], how, &mut sources, &mut plan)
-                    .await
-                {
+                    .await;
+                if way == Way::InTree {
+                    plan.in_tree
+                        .extend(sources[0].stat.is_some().then(|| old.clone()));
+                    read = self
+                        .check_not_in_use(who, &old, &sources[0], read.as_ref().err())
+                        .await
+                        .and(read);
+                }
+                match read {
                     Ok(warning) => plan.warnings.extend(warning.map(|it| (position, it))),
                     Err(error) if steps.len() == 1 => plan.failure = Some(error),
                     Err(error) => plan.failure = Some(error.with("step", position)),
@@ -343,9 +350,9 @@ impl Router {
                 }),
             )
             .await?;
-        check_movable(&stat, way).map_err(|error| error.with("path", &from))?;
-        plan.count(stat.size)?;
         let (stat, metadata) = (source.stat.insert(stat), &mut source.metadata);
+        check_movable(stat, way).map_err(|error| error.with("path", &from))?;
+        plan.count(stat.size)?;
         if moves && stat.kind != FileKind::Symlink {
             metadata.extend(
                 self.call(who, ask!(GetMetadata { path: path() }))
@@ -389,7 +396,8 @@ fn check_movable(stat: &Stat, way: Way) -> Result<()> {
         Way::InTree if !stat.is_dir() && stat.links > 1 => Err(Error::unsupported(
             "a file with several hard links cannot move to another zone, because its names would \
              become separate files; remove its other names, or copy it",
-        )),
+        )
+        .with("links", stat.links)),
         Way::Copy | Way::AcrossBorder if stat.kind != FileKind::File => Err(refusal(
             "the paths are in different zones, and only a regular file moves between zones \
              atomically; copy and then remove, as `nexus mv` does",

@@ -57,7 +57,7 @@ pub(crate) struct HookMessage {
     pub body: Value,
 }
 
-/// What a zone asks of a subzone for one of its forks.
+/// What a zone and its subzone ask of each other for a fork.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum ForkCall {
     /// Makes the subfork `id` of the directory that the reference `origin` leads to.
@@ -66,6 +66,10 @@ pub(crate) enum ForkCall {
         origin: String,
     },
     Merge(Box<SubforkMerge>),
+    /// Asks the parent for the fork that has this subfork.
+    Whole(String),
+    /// Asks a subzone whether it, or one of its own, has undone this merge from before its split.
+    HasUndone(u64),
 }
 
 /// A merge between the directories of two references, by the guest that `claim` describes.
@@ -146,15 +150,25 @@ pub(crate) enum MoveCall {
     Describe(Vec<u64>),
     /// Checks that the first inode, which has the others below it, can leave the zone.
     CheckDirectory(Vec<u64>),
+    /// Finds an entry at or below an inode that is in use, other than by the mount with this request id.
+    FindInUse(u64, Option<String>),
+    /// Returns whether anything at or below a path, in subzones too, is restricted or has a denial.
+    HasBarriers(String),
     /// Returns this many unused inode numbers.
     Reserve(usize),
     SetRoles(Vec<(u64, Vec<String>)>),
+    /// Gives the roles that an inode has in the named zone to the copies of its past that splits have made.
+    MirrorRoles(String, u64, Vec<String>),
     /// Returns the inodes that the transactions among these operations have changed.
     Changed(Vec<u64>),
     /// Returns the last moment of a revision.
     EndOf(u64),
     /// Describes what has moved to or from a path since a time.
     Since(String, i64),
+    /// Returns the path that an inode had in its zone at a time.
+    PathAt(u64, i64),
+    /// Returns the moves that have removed an inode, even those that were undone.
+    Departures(u64),
     Versions {
         ino: u64,
         at: u64,

@@ -96,7 +96,7 @@ impl Session {
         let file = self.open_inode(ino, actions).await?;
         let mut handle = Handle {
             session: self.clone(),
-            writing: (mode != OpenMode::Read).then(|| file.writing()),
+            writing: (mode != OpenMode::Read).then(|| file.writing(self.context())),
             file,
             mode,
             version: 0,

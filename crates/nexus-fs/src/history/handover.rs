@@ -254,6 +254,42 @@ impl Session {
         Ok(paths)
     }
 
+    /// Returns whether an inode is only the past of a file in the subzone that the directory `top` became,
+    /// or in the parent if `top` is 0. A restore since the split has made it a separate file.
+    #[doc(hidden)]
+    pub async fn is_left_behind(&self, ino: u64, top: u64) -> Result<bool> {
+        let view = self.view(At::Latest).await?;
+        let Handovers { all, mut ancestry } = Handovers::of(view).await?;
+        let Some(split) = all.iter().find(|it| it.top == top).map(|it| it.span.end) else {
+            return Ok(false);
+        };
+        let since = match view.inode(ino).await? {
+            Some(live) => live.revision.0,
+            None => match self.zone.last_row(keys::inode_history_of(ino)).await? {
+                Some(row) => records::decode::<Ended>(row.value.bytes)?.since,
+                None => OPEN,
+            },
+        };
+        Ok(since <= split
+            && view.path_of(ino).await?.is_none()
+            && (top == 0 || ancestry.was_within(ino, top, split - 1).await?))
+    }
+
+    /// Returns the directories whose subzones have got only the past of an inode.
+    #[doc(hidden)]
+    pub async fn subzones_with_past(&self, ino: u64) -> Result<Vec<u64>> {
+        let Handovers { all, mut ancestry } = Handovers::of(self.view(At::Latest).await?).await?;
+        let mut tops = Vec::new();
+        for it in all {
+            if let Some(last) = ancestry.within(ino, it.top, it.span.clone()).await?.pop()
+                && (last.end < it.span.end || self.is_left_behind(ino, it.top).await?)
+            {
+                tops.push(it.top);
+            }
+        }
+        Ok(tops)
+    }
+
     /// Returns the revision of a point, if the subzone that the directory `former` became has it too.
     #[doc(hidden)]
     pub async fn revision_in_subzone(&self, former: u64, at: &At) -> Result<Option<Revision>> {

@@ -15,8 +15,8 @@ use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use tokio::sync::OwnedRwLockWriteGuard;
 
-use crate::coordination::locks::LockQuery;
 use crate::files::handles::WritesPaused;
+use crate::history::fork::SplitOff;
 use crate::history::handover::{Ancestry, Handover};
 use crate::history::log::ChangeKind;
 use crate::keys;
@@ -207,36 +207,14 @@ impl Split {
     }
 
     async fn check_unlocked(&self) -> Result<()> {
-        let (top, _) = self.from.caller.place_of(Ino(self.top)).await?;
-        let locked = |path: &str| {
-            let inside = path.strip_prefix(top.as_str()).unwrap_or(path);
-            Error::conflict(
-                "a lock is held in the directory, and cannot move to another zone; release it or \
-                 stop the program that holds it, and split again",
-            )
-            .with("file", format!(".{inside}"))
+        let Some(inside) = self.from.find_locked(self.top).await? else {
+            return Ok(());
         };
-        let view = self.from.zone.view(At::Latest).await?;
-        for ino in self.from.zone.file_locks.locked() {
-            if let Some((path, _)) = view.path_within(ino, self.top).await? {
-                return Err(locked(&path));
-            }
-        }
-        let mut query = LockQuery {
-            path_prefix: Some(top.clone()),
-            limit: 1,
-            ..LockQuery::default()
-        };
-        loop {
-            let page = self.from.list_locks(query.clone()).await?;
-            if let Some(lock) = page.locks.first() {
-                return Err(locked(lock.path.as_deref().unwrap_or_default()));
-            }
-            if page.next.is_none() {
-                return Ok(());
-            }
-            query.cursor = page.next;
-        }
+        Err(Error::conflict(
+            "a lock is held in the directory, and cannot move to another zone; release it or \
+             stop the program that holds it, and split again",
+        )
+        .with("file", format!(".{inside}")))
     }
 
     /// Returns the number of files, directories and links below the directory.
@@ -249,13 +227,6 @@ impl Split {
     #[must_use]
     pub fn outward_links(&self) -> &[String] {
         &self.outward_links
-    }
-
-    /// Returns the paths of the forks whose changes can no longer be merged into the directory.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn forks(&self) -> &[String] {
-        self.history.as_ref().map_or(&[][..], |it| &it.forks[..])
     }
 
     /// Returns the paths, in the new zone, of the files that were open for writing.
@@ -386,6 +357,7 @@ impl CustomStep for Replace {
         };
         // FUSE mounts recognise a split by this size.
         link_mount_point(tx, &path, self.point, record).await?.size = self.first_new_ino;
+        tx.also(SplitOff::record(self.top, self.point));
         if let Some(from) = self.history_from {
             tx.also(Handover::record(self.top, from));
         }

@@ -8,12 +8,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Revision};
-use nexus_types::{FileLock, FileLockKind, Ino, OpenMode};
+use nexus_types::{FileLock, Ino, OpenMode};
 use tokio::sync::{RwLock, RwLockWriteGuard};
 
 use super::table::{Entered, ZoneId};
 use super::{WithZones, is_gone};
-use crate::volume::{VolumeFile, different_zones};
+use crate::volume::VolumeFile;
 
 pub(super) struct MovableFile {
     zones: WithZones,
@@ -80,26 +80,6 @@ impl Paused<'_> {
     }
 }
 
-async fn is_locked(file: &dyn VolumeFile) -> Result<bool> {
-    for kind in [FileLockKind::Flock, FileLockKind::Fcntl] {
-        let of_nobody = FileLock {
-            kind,
-            owner: u64::MAX,
-            range: 0..i64::MAX.cast_unsigned(),
-            exclusive: true,
-            process: 0,
-        };
-        if file
-            .lock_in_the_way(&of_nobody, Duration::ZERO)
-            .await?
-            .is_some()
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 /// Makes a call on the open file, and repeats it in the new zone if a split has moved the file.
 macro_rules! following {
     ($this:ident, |$opened:ident| $call:expr) => {
@@ -158,14 +138,10 @@ impl MovableFile {
             .is_some_and(|it| self.has_left(it))
     }
 
-    /// Commits the file's writes, and holds back further requests. A lock cannot follow the file, so it
-    /// prevents the rename.
-    pub(super) async fn pause(&self, may_be_locked: bool) -> Result<Paused<'_>> {
+    /// Commits the file's writes, and holds back further requests.
+    pub(super) async fn pause(&self) -> Result<Paused<'_>> {
         let opened = self.opened.write().await;
         if let Some(Opened { file, .. }) = &*opened {
-            if may_be_locked && is_locked(&**file).await? {
-                return Err(different_zones());
-            }
             match self.is_only_truncated.load(Ordering::Acquire) {
                 true => file.fsync().await?,
                 false => file.flush().await?,

@@ -37,11 +37,11 @@ async fn entries(volume: &dyn Volume, directory: Ino, details: bool) -> Result<V
     while entries.len() <= ENTRIES_MAX {
         let page = next_page(volume, directory, &entries, details).await?;
         if page.is_empty() {
-            return Ok(entries);
+            break;
         }
         entries.extend(page);
     }
-    Err(different_zones())
+    Ok(entries)
 }
 
 /// Asks the node. The destination's volume is preferred, because the change then counts as its own, and the
@@ -61,9 +61,11 @@ async fn send(
         }
         renamed => renamed,
     };
-    // What is too large or too slow for a transaction can still be copied.
-    renamed.map_err(|error| match (error.fact("zone_mount"), error.outcome()) {
-        (Some(_), Outcome::NotApplied) => different_zones().because(error),
+    // What has hard links, or is too large or too slow for a transaction, can still be copied.
+    renamed.map_err(|error| match error.outcome() {
+        Outcome::NotApplied if error.fact("zone_mount").or(error.fact("links")).is_some() => {
+            different_zones().because(error)
+        }
         _ => error,
     })
 }
@@ -84,7 +86,7 @@ impl WithZones {
         files.retain(|file| inodes.contains(&file.ino));
         let mut paused = Vec::new();
         for file in &files {
-            paused.push(file.pause(source.volume.shares_locks()).await?);
+            paused.push(file.pause().await?);
         }
         // This sends the changes that the volume has deferred.
         source.volume.revision().await?;
@@ -174,10 +176,9 @@ impl WithZones {
         let (mut tree, mut inodes, mut waiting) = (Tree::new(), HashSet::new(), vec![top]);
         while let Some(stat) = waiting.pop() {
             let ino = shown(stat.ino)?;
-            // The kernel has one inode for all hard links, which cannot be in two zones.
-            let must_stay = stat.mount || !stat.is_dir() && stat.links > 1;
-            if must_stay || !inodes.insert(ino) || inodes.len() + waiting.len() > ENTRIES_MAX {
-                return Err(different_zones());
+            // The node refuses mounts, hard links and large trees, and knows whether they are safe to copy.
+            if stat.mount || !inodes.insert(ino) || inodes.len() + waiting.len() > ENTRIES_MAX {
+                break;
             }
             transit.add(ino);
             if stat.is_dir() {

@@ -60,7 +60,7 @@ impl HttpBody for LentBody {
         let frame = ready!(Pin::new(&mut whole.rest).poll_frame(context));
         match &frame {
             Some(Ok(_)) if self.itinerary.may_have_changed() => {
-                (whole.read, whole.has_gap) = (VecDeque::new(), true)
+                (whole.read, whole.has_gap) = (VecDeque::new(), true);
             }
             Some(Ok(frame)) => whole.read.extend(frame.data_ref().cloned()),
             Some(Err(_)) => *lent = None,

@@ -84,7 +84,8 @@ impl Gateway {
         let request = Request::from_parts(head.clone(), Body::new(body.clone()));
         // The request commits nothing in this zone, so it passes the whole barrier first.
         let serving = Box::pin(dispatch(reader.root, request, Some(RequestClass::Other)));
-        let (Ok(mut answer), refusals) = audit::collecting_refusals(itinerary.record(serving)).await;
+        let (Ok(mut answer), refusals) =
+            audit::collecting_refusals(itinerary.record(serving)).await;
         // The replica may have ended, or the path may have left the mount, after a check had crossed it.
         let has_given_up = [Kind::Unavailable, Kind::Unsupported]
             .into_iter()

@@ -235,8 +235,10 @@ impl Connection {
             .federation
             .as_ref()
             .is_some_and(|it| it.has_mounts());
-        let (itinerary, is_relayable) =
-            (Itinerary::default(), has_mounts && may_relay(&request, class));
+        let (itinerary, is_relayable) = (
+            Itinerary::default(),
+            has_mounts && may_relay(&request, class),
+        );
         let is_forwarded = self.lane.is_some() && request.headers().contains_key(FORWARDED);
         let (mut answer, permit) = match open {
             Some(open) => {

@@ -20,6 +20,17 @@ impl Shares {
         Ok(index.stops().chain(denied).collect())
     }
 
+    /// Returns whether an inode, or anything below it, is restricted or has a denial.
+    pub async fn has_barriers(&self, top: u64) -> Result<bool> {
+        let (_, way) = self
+            .places
+            .way_to(top)
+            .await?
+            .unwrap_or((String::new(), vec![top]));
+        let below = self.barriers_below(&way, self.all_barriers()?).await?;
+        Ok(!below.is_empty() || self.restricts(&[top])?)
+    }
+
     /// See [`Authorizer::link_crosses_roles`](nexus_service_api::Authorizer::link_crosses_roles).
     /// Below their common ancestor, the path to the link must have no grant, and the path to the
     /// target must have no restriction or denial.

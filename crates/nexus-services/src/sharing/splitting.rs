@@ -33,7 +33,7 @@ impl SplitRoles {
         inodes.collect()
     }
 
-    /// Drops the grants on a file that has left the directory, because revoking them would not reach its
+    /// Drops the grants on a file that has left the directory, because revoking them might not reach its
     /// earlier states in the new zone.
     pub fn keep_only_barriers(&mut self, inode: u64) {
         self.all

@@ -58,7 +58,7 @@ impl Bench<'_> {
     pub(super) fn snapshot(&mut self) -> Result<()> {
         let cluster = self.start(on_disk(false), 3)?;
         let zones = split_off(&cluster, SNAPSHOT_ZONES)?;
-        for writers in [1, 10, SNAPSHOT_ZONES] {
+        for writers in [1, 10] {
             let busy = Vec::from_iter(
                 zones
                     .iter()

@@ -102,8 +102,12 @@ fn commit_lines(outcome: &Outcome, asked: &Asked<'_>) -> Vec<String> {
         .mounts
         .iter()
         .map(|it| (it.path.as_str(), &it.revisions, &it.job));
+    let mut zones = Vec::from_iter(mounts);
+    // Reverting a zone may move the mount points in it.
+    zones.sort_by_key(|it| std::cmp::Reverse(it.0.matches('/').count()));
+    zones.push((own, &report.revisions, &report.job));
     let mut lines = Vec::new();
-    for (path, revisions, job) in mounts.chain([(own, &report.revisions, &report.job)]) {
+    for (path, revisions, job) in zones {
         let (what, selection) = match (job, revisions.last()) {
             (Some(id), _) if outcome.committed.contains(id) => {
                 let session = shell_word(&format!("{UNDO_JOB_SESSION}{id}"));

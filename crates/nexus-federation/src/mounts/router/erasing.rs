@@ -452,6 +452,9 @@ impl Erasure {
             }
             has_begun = !dry_run;
         }
+        // One step takes the files of a later one for copies.
+        let top = nexus_fs::normalize(&self.request.path)?;
+        plan.report.copies.retain(|path| !is_within(path, top));
         Ok(EraseReport {
             dry_run,
             ..plan.into_report()

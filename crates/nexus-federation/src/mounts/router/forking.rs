@@ -33,7 +33,11 @@ impl Router {
 
     pub(super) async fn merge(&self, caller: &Caller, request: Merge) -> Result<MergeReport> {
         let (site, who) = (self.space.site().clone(), caller.context.clone());
-        if !self.is_forked_here(&who, &request.fork).await?
+        let is_here = self.is_forked_here(&who, &request.fork).await?;
+        if is_here {
+            site.check_last_merge(&who, &request).await?;
+        }
+        if !is_here
             || site
                 .state
                 .files(&who)

@@ -66,6 +66,7 @@ handlers! {
     RemoveRetention => remove_retention,
     RunRetention => run_retention,
     AskSql => sql,
+    TraceLineage => lineage,
     Undo => undo_with_moves,
     Restore => restore_with_points,
     ListVersions => versions,

@@ -3,6 +3,7 @@
 
 use nexus_api::{Changed, Rename, Replace, Stat, StatPath, UndoEffect, UndoKind, UndoReport, ask};
 use nexus_dispatch::Caller;
+use nexus_fs::across_zones::MoveRecord;
 use nexus_kernel::{Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -94,8 +95,8 @@ impl Router {
     }
 
     /// Gives a file's roles to the inodes that it has left in other zones. They decide who reads its
-    /// earlier versions, and are in force again if the move is undone. The file's own zone does this,
-    /// because not every change of roles passes through the top zone.
+    /// earlier versions, and are in force again if a move is undone or redone. The file's own zone does
+    /// this, because not every change of roles passes through the top zone.
     #[compile_once]
     pub(super) async fn share_with_origins(&self, path: &str) -> Result<()> {
         let site = self.space.site();
@@ -121,19 +122,24 @@ impl Router {
         else {
             return Ok(());
         };
-        let mut from = file.stay.from;
-        for _ in 0..MOVES_MAX {
-            let Some(record) = from else { break };
-            let Some(origin) = site
-                .other_end(&record)
-                .await?
-                .filter(|it| it.stay.to.is_some())
-            else {
-                break;
-            };
-            let roles = MoveCall::SetRoles(vec![(record.ino, file.roles.clone())]);
-            site.ask_about_moves::<()>(&record.zone, roles).await?;
-            from = origin.stay.from;
+        let (roles, mut seen) = (file.roles.clone(), Vec::new());
+        let mut pending = vec![file];
+        while let Some(file) = pending.pop().filter(|_| seen.len() < MOVES_MAX) {
+            let (zone, ino) = (file.zone, file.stay.ino);
+            if file.stay.ended.is_some() {
+                let set = MoveCall::SetRoles(vec![(ino, roles.clone())]);
+                site.ask_about_moves::<()>(&zone, set).await?;
+            }
+            let mirror = MoveCall::MirrorRoles(zone.clone(), ino, roles.clone());
+            site.ask_about_moves::<()>(&zone, mirror).await?;
+            let mut moves: Vec<MoveRecord> = site
+                .ask_about_moves(&zone, MoveCall::Departures(ino))
+                .await?;
+            moves.extend(file.stay.from);
+            seen.push((zone, ino));
+            moves.retain(|it| !seen.contains(&(it.zone.clone(), it.ino)));
+            let ends = site.other_ends(&moves).await?.into_iter().flatten();
+            pending.extend(ends.filter(|it| it.stay.ended.is_some()));
         }
         Ok(())
     }

@@ -2,16 +2,21 @@
 
 use nexus_api::path::{is_within, join};
 use nexus_api::quoting::shell_word;
-use nexus_api::{MountUndo, Restore, UndoRemainder, UndoReport};
+use nexus_api::{
+    ChangeKind, ListDeleted, MountUndo, ReadLog, Restore, UndoRemainder, UndoReport, ask,
+};
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_fs::At;
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
 use super::Router;
+use super::restoring::paths_at;
 use crate::mounts::space::Point;
 
+/// The longest pause between two steps of one `rm -r`, in nanoseconds.
+const PAUSE_MAX: u64 = 10_000_000_000;
 const NAME_TAKEN: &str = "this directory is a zone of its own, and another entry has its name; move \
     that entry away, and restore again";
 
@@ -24,12 +29,19 @@ impl Router {
         restore: Restore,
     ) -> Result<UndoReport> {
         let points = self.points_to_revive(&caller.context, &restore).await?;
+        let refills = self.refills(&caller.context, &restore).await?;
         let is_dry = restore.dry_run;
         let complete = self.removed_just_after(&caller.context, &restore).await?;
         let mut report = match points.iter().find(|it| is_within(&restore.path, &it.path)) {
             Some(point) => self.restore_inside(caller, point, restore).await?,
             None => self.restore_with_moves(caller, restore).await?,
         };
+        for (point, refill) in refills {
+            if is_dry || report.job.is_some() || !point.is_removed().await? {
+                let inside = self.call_at(&point, &caller.context, refill).await;
+                include_zone(&mut report, inside.map_err(Error::outcome_unknown)?);
+            }
+        }
         let named = self.left_out.take().into_iter();
         self.left_out
             .extend(named.filter(|path| !complete.contains(path)));
@@ -43,6 +55,73 @@ impl Router {
             }
         }
         Ok(report)
+    }
+
+    /// Returns a restore for each removed subzone that returns to a revision, and that was emptied file by
+    /// file for its removal, as `rm -r` does in a mount.
+    async fn refills(&self, who: &Context, restore: &Restore) -> Result<Vec<(Point, Restore)>> {
+        let (files, mut refills) = (self.space.site().state.files(who), Vec::new());
+        let Ok(at @ At::Revision(_)) = At::try_from(&restore.at) else {
+            return Ok(refills);
+        };
+        for point in self.removed_below(who, &restore.path).await? {
+            let chosen = paths_at(restore, &restore.path)?;
+            let then = files.lstat(&point.path, at.clone()).await;
+            if (chosen.is_empty() || chosen.iter().any(|it| is_within(&point.path, it)))
+                && then.is_ok_and(|it| it.ino.0 == point.mount.ino)
+                && let Some(before) = self.before_emptying(who, &point).await?
+            {
+                let mut refill = restore.clone();
+                (refill.path, refill.paths) = ("/".to_owned(), Vec::new());
+                (refill.at, refill.only_deleted) = (nexus_api::At::revision(before), true);
+                refills.push((point, refill));
+            }
+        }
+        Ok(refills)
+    }
+
+    /// Returns the subzone's revision before the deletions that led up to its removal, if there were any.
+    async fn before_emptying(&self, who: &Context, point: &Point) -> Result<Option<Revision>> {
+        let (files, path) = (self.space.site().state.files(who), point.path.clone());
+        let mut list = ask!(ListDeleted {
+            path,
+            limit: Some(1)
+        });
+        let removal = loop {
+            let page = files.list_deleted(list.clone()).await?;
+            list.cursor = page.next;
+            match page.deletions.into_iter().find(|it| it.path == point.path) {
+                Some(removal) => break removal,
+                None if list.cursor.is_none() => return Ok(None),
+                None => {}
+            }
+        };
+        let (mut time, mut before) = (removal.time, None);
+        let mut log = ask!(ReadLog {
+            path_prefix: Some("/".to_owned()),
+            newest_first: true,
+            in_parts: true,
+        });
+        loop {
+            let page = point.call(who, log.clone()).await?;
+            for record in page.records {
+                if record.time.0.abs_diff(time.0) > PAUSE_MAX {
+                    return Ok(before);
+                }
+                if record.actor == removal.actor && record.session == removal.session {
+                    let mut kinds = record.changes.iter().map(|it| it.kind);
+                    if !kinds.all(|it| matches!(it, ChangeKind::FileDelete | ChangeKind::DirDelete))
+                    {
+                        return Ok(before);
+                    }
+                    (time, before) = (record.time, Some(Revision(record.revision.0 - 1)));
+                }
+            }
+            log.cursor = page.next;
+            if log.cursor.is_none() {
+                return Ok(before);
+            }
+        }
     }
 
     /// Returns the paths of the subzones that the commit after the restored revision removed. They return
@@ -117,19 +196,23 @@ impl Router {
         }
         let revived = self.space.own().dispatch(caller, AnyRequest::new(own));
         let mut whole: UndoReport = self.part(revived.await?);
-        let mut inside = self
+        let inside = self
             .restore_with_moves(caller, restore)
             .await
             .map_err(Error::outcome_unknown)?;
-        if !inside.revisions.is_empty() || inside.job.is_some() {
-            whole.mounts.push(MountUndo {
-                path: inside.zone_path.clone(),
-                revisions: std::mem::take(&mut inside.revisions),
-                operations: Vec::new(),
-                job: inside.job.take(),
-            });
-        }
-        whole.include(inside);
+        include_zone(&mut whole, inside);
         Ok(whole)
     }
+}
+
+fn include_zone(whole: &mut UndoReport, mut inside: UndoReport) {
+    if !inside.revisions.is_empty() || inside.job.is_some() {
+        whole.mounts.push(MountUndo {
+            path: inside.zone_path.clone(),
+            revisions: std::mem::take(&mut inside.revisions),
+            operations: Vec::new(),
+            job: inside.job.take(),
+        });
+    }
+    whole.include(inside);
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use nexus_api::path::{below, is_within};
+use nexus_api::quoting::shell_word;
 use nexus_api::{
     At, CurrentRevision, MOUNT_SESSION, MountUndo, NEEDS_JOB, OnConflict, ReadLog, Sync, Undo,
     UndoReport, ask,
@@ -159,6 +160,18 @@ pub(super) fn changed_since(path: &str) -> Error {
     .with("path", path)
 }
 
+fn still_removed(path: &str) -> UndoReport {
+    let message = format!(
+        "some of the selected work is in this removed zone; rename whatever has its name, run \
+         `nexus restore {} --deleted`, and repeat the undo",
+        shell_word(path)
+    );
+    UndoReport {
+        remaining: vec![left_out::remainder(Some(path.to_owned()), message)],
+        ..UndoReport::default()
+    }
+}
+
 /// Returns whether an undo failed only because it has nothing to do in that zone.
 fn has_nothing_to_undo(error: &Error) -> bool {
     match error.kind() {
@@ -182,7 +195,9 @@ impl Router {
         let mut steps = steps_of(undo.clone(), points);
         for point in self.removed_below(who, top).await? {
             // This zone keeps the paths, because it has the removal.
-            steps.extend(Step::below(point, &mut undo.clone(), &undo.paths));
+            let mut whole = undo.clone();
+            whole.discard.clear();
+            steps.extend(Step::below(point, &mut whole, &undo.paths));
         }
         for step in &mut steps {
             step.keep_shared_bounds(who, &undo).await?;
@@ -297,7 +312,12 @@ impl Router {
         (undo.dry_run, undo.allow_job) = (true, false);
         let report = self.run(caller, step, undo).await?;
         let aborts = !step.undo.dry_run && step.undo.on_conflict == OnConflict::Abort;
-        match report.conflicts.first().filter(|_| aborts) {
+        let standing = report.conflicts.iter().find(|it| {
+            let mut path = it.path.clone();
+            rebase(&mut path, step.path(), "/");
+            !(it.can_force && step.undo.discard.contains(&path))
+        });
+        match standing.filter(|_| aborts) {
             None => Ok(report),
             Some(conflict) => Err(changed_since(&conflict.path)),
         }
@@ -305,10 +325,26 @@ impl Router {
 
     async fn apply(&self, caller: &Caller, planned: Vec<Part>) -> Result<Vec<Part>> {
         let mut done: Vec<Part> = Vec::new();
-        for part in planned {
+        for mut part in planned {
             if part.step.undo.dry_run && !part.needs_job {
                 done.push(part);
                 continue;
+            }
+            // This zone's step may have moved the mount point, or brought it back. A job does that later.
+            if let Some(point) = &mut part.step.point
+                && point.mount.is_subzone()
+                && !part.step.undo.dry_run
+                && !done
+                    .first()
+                    .is_some_and(|it| it.needs_job && it.step.point.is_none())
+            {
+                if let Ok(now) = self.space.point(&caller.context, point.mount.ino).await {
+                    *point = now;
+                } else if point.is_removed().await.map_err(Error::outcome_unknown)? {
+                    part.report = still_removed(&point.path);
+                    done.push(part);
+                    continue;
+                }
             }
             let step = &part.step;
             let outcome = self.run(caller, step, step.undo.clone()).await;

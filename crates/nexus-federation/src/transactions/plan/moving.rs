@@ -3,12 +3,16 @@
 //! Roles are not rows of the transaction. They are stored first, for inode numbers that are reserved in
 //! the new zone, so that a restricted directory is never open there.
 
-use nexus_api::Rights;
+use std::time::Duration;
+
 use nexus_api::path::{below, join};
+use nexus_api::{Rights, StatPath, ask};
 use nexus_fs::across_zones::{MAY_RESTART, Move, MoveRecord};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
+use nexus_service_api::helpers::none_if;
+use tokio::time::sleep;
 
 use super::{Plan, Source, refusal};
 use crate::mounts::names;
@@ -19,6 +23,9 @@ use crate::transport::messages::MoveCall;
 
 /// The maximum number of entries in a directory that is renamed to another zone.
 const ENTRIES_MAX: usize = 1_000;
+/// The first and the longest pause for a file in use. A mount reports a `close` after it has returned.
+const FIRST_PAUSE: Duration = Duration::from_millis(8);
+const PAUSE_MAX: Duration = Duration::from_millis(512);
 
 /// The roles of the entries that one step moves.
 pub(in crate::transactions) struct Carried {
@@ -96,6 +103,62 @@ impl Router {
             sources.push(source);
         }
         Ok(sources)
+    }
+
+    /// Refuses to move a file away from its locks or its writers. A mount reopens its own files after its
+    /// own rename. This error takes the place of a `failure` upon which a client would copy and remove.
+    #[compile_once]
+    pub(super) async fn check_not_in_use(
+        &self,
+        who: &Context,
+        old: &Destination,
+        top: &Source,
+        failure: Option<&Error>,
+    ) -> Result<()> {
+        let mover = match failure.map(Error::kind) {
+            _ if who.principal.rights == Rights::ReadOnly => return Ok(()),
+            None => who.request_id.as_deref(),
+            Some(Kind::Unsupported | Kind::LimitExceeded) => None,
+            Some(_) => return Ok(()),
+        };
+        let Some(stat) = top.stat.as_ref().filter(|it| !it.mount) else {
+            return Ok(());
+        };
+        self.await_unused(who, (&old.zone, stat.ino), &top.from, mover)
+            .await
+    }
+
+    /// Fails if something at or below an inode stays in use, other than by the mount with the id `mover`.
+    #[compile_once]
+    pub(crate) async fn await_unused(
+        &self,
+        who: &Context,
+        inode: (&str, u64),
+        top: &str,
+        mover: Option<&str>,
+    ) -> Result<()> {
+        let (site, mut pause) = (self.space.site(), FIRST_PAUSE);
+        let path = loop {
+            let call = MoveCall::FindInUse(inode.1, mover.map(str::to_owned));
+            let found = site.ask_about_moves::<Option<String>>(inode.0, call).await;
+            match none_if(Kind::NotFound, found)?.flatten() {
+                None => return Ok(()),
+                Some(inside) if pause > PAUSE_MAX => {
+                    break [top.trim_end_matches('/'), &inside].concat();
+                }
+                Some(_) => sleep(pause).await,
+            }
+            pause *= 2;
+        };
+        let seen = self.call(who, ask!(StatPath { path: path.clone() })).await;
+        let message = "a file that is locked or open for writing cannot move to another zone; release \
+                       the lock or stop the program that uses the file, and try again";
+        let error = Error::conflict(message).with("busy", true);
+        Err(if seen.is_ok() {
+            error.with("path", path)
+        } else {
+            error
+        })
     }
 
     /// Adds the records for both halves of each move.

@@ -97,7 +97,7 @@ impl Session {
     }
 
     /// Returns the handed directories that had a file, each with whether it has always had it.
-    pub async fn handed_with(&self, ino: u64) -> Result<Vec<(u64, bool)>> {
+    async fn handed_with(&self, ino: u64) -> Result<Vec<(u64, bool)>> {
         let view = self.view(At::Latest).await?;
         let (mut handovers, mut tops) = (Handovers::of(view).await?, Vec::new());
         for it in &handovers.all {

@@ -36,16 +36,19 @@ pub(crate) struct OpenFile {
     pub(super) since: AtomicI64,
     /// The periodic write-back skips this file until this time.
     pub(super) rests_until: AtomicI64,
-    /// The number of writable handles.
-    writers: AtomicUsize,
+    /// The request id under which each writable handle was opened.
+    writers: parking_lot::Mutex<Vec<Option<Arc<str>>>>,
 }
 
 /// A guard that counts a handle as writable until it is dropped.
-pub(super) struct WritableGuard(Arc<OpenFile>);
+pub(super) struct WritableGuard(Arc<OpenFile>, Option<Arc<str>>);
 
 impl Drop for WritableGuard {
     fn drop(&mut self) {
-        self.0.writers.fetch_sub(1, Ordering::AcqRel);
+        let mut writers = self.0.writers.lock();
+        if let Some(index) = writers.iter().position(|it| *it == self.1) {
+            writers.swap_remove(index);
+        }
     }
 }
 
@@ -91,17 +94,29 @@ impl OpenFile {
             memory: AtomicUsize::new(0),
             since: AtomicI64::new(0),
             rests_until: AtomicI64::new(i64::MIN),
-            writers: AtomicUsize::new(0),
+            writers: parking_lot::Mutex::default(),
         }
     }
 
-    pub(super) fn writing(self: &Arc<Self>) -> WritableGuard {
-        self.writers.fetch_add(1, Ordering::AcqRel);
-        WritableGuard(Arc::clone(self))
+    pub(super) fn writing(self: &Arc<Self>, who: &Context) -> WritableGuard {
+        self.writers.lock().push(who.request_id.clone());
+        WritableGuard(Arc::clone(self), who.request_id.clone())
     }
 
     pub(super) fn writers(&self) -> usize {
-        self.writers.load(Ordering::Acquire)
+        self.writers.lock().len()
+    }
+
+    /// Returns whether anyone has the file open for writing, apart from the mount with this request id.
+    /// A mount adds a dot and a number to its id for each zone that it enters.
+    pub(super) fn has_writer_besides(&self, request_id: Option<&str>) -> bool {
+        fn mount(id: Option<&str>) -> Option<&str> {
+            id?.split('.').next()
+        }
+        let writers = self.writers.lock();
+        writers
+            .iter()
+            .any(|it| it.is_none() || mount(it.as_deref()) != mount(request_id))
     }
 
     /// Returns the draft's memory in bytes, or 0 if there is no draft.

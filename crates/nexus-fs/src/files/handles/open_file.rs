@@ -307,6 +307,11 @@ impl OpenFile {
         let session = Session::new(zone, state.writer.clone());
         let mut tx = Tx::begin(&session.caller, attempt);
         let record = tx.inode(self.ino).await?.ok_or_else(|| gone(self.ino))?;
+        // The file was opened after the move had checked for writers.
+        if record.links == 0 && record.departure(self.ino).is_some() {
+            let message = "the file has moved to another zone; open it there, and write again";
+            return Err(Error::conflict(message).with("ino", self.ino));
+        }
         // The same bytes in another form count as a change, because `content` may build on the
         // earlier form.
         if Form::of(record) != Form::of(&before.record) {

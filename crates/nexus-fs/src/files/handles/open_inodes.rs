@@ -53,6 +53,16 @@ impl OpenInodes {
         file.is_some_and(|file| file.writers() > 0 || file.memory() > 0)
     }
 
+    /// Returns the inodes that are open for writing, other than by the mount with this request id.
+    pub(crate) fn written_by_others(&self, request_id: Option<&str>) -> Vec<u64> {
+        let inodes = self.inodes.lock();
+        let files = inodes.open.values().map(|(file, _)| file);
+        files
+            .filter(|file| file.has_writer_besides(request_id))
+            .map(|file| file.ino())
+            .collect()
+    }
+
     /// Marks an inode as being removed. Returns `None` if the inode is open.
     pub(crate) fn begin_removal(self: &Arc<Self>, ino: u64) -> Option<Removal> {
         let mut inodes = self.inodes.lock();

@@ -19,6 +19,8 @@ pub use nexus_api::{MergeOptions, MergeStrategy};
 
 mod apply;
 mod attributes;
+mod before_split;
+mod borders;
 mod change;
 mod contents;
 mod counterparts;

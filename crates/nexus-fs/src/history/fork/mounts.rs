@@ -1,16 +1,69 @@
 //! The mount points that a fork inherits. The layer above the filesystem forks and merges what they
-//! lead to.
+//! lead to. A fork from before a split has the directory instead.
 
-use nexus_kernel::Result;
+use bytes::Bytes;
+use nexus_kernel::{KeyRange, Op, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use nexus_service_api::helpers::is_permitted;
 
 use crate::MountPoint;
 use crate::forks::is_forked;
+use crate::history::handover::{Ancestry, OPEN, PAGE};
+use crate::keys;
 use crate::session::Session;
 use crate::types::{At, Ino};
 use crate::view::View;
+
+/// The prefix of the settings that describe the directories that became zones.
+const SETTINGS: &str = "former/";
+
+/// The directories that became zones of any kind, each with the mount point that replaced it.
+pub(crate) struct SplitOff<'a> {
+    all: Vec<(u64, u64)>,
+    ancestry: Ancestry<'a>,
+}
+
+impl<'a> SplitOff<'a> {
+    pub(crate) fn record(top: u64, point: u64) -> Op {
+        let value = [top.to_be_bytes(), point.to_be_bytes()].concat();
+        Op::Put(
+            keys::setting(&format!("{SETTINGS}{point}")),
+            Bytes::from(value),
+        )
+    }
+
+    pub(super) async fn read(view: View<'a>) -> Result<Self> {
+        let range = KeyRange::prefix(keys::setting(SETTINGS));
+        let rows = view.scanner(range, PAGE).all().await?.into_iter();
+        let all = rows.filter_map(|row| {
+            let top = u64::from_be_bytes(*row.value.bytes.first_chunk()?);
+            Some((top, keys::last_number(&row.value.bytes)))
+        });
+        Ok(Self {
+            all: all.collect(),
+            ancestry: Ancestry::new(view),
+        })
+    }
+
+    /// Describes only a split that is yet to be made.
+    pub(super) fn planned(view: View<'a>, top: u64) -> Self {
+        Self {
+            all: vec![(top, top)],
+            ancestry: Ancestry::new(view),
+        }
+    }
+
+    /// Returns the directory in which an inode last was, and its mount point.
+    pub(super) async fn find(&mut self, ino: u64) -> Result<Option<(u64, u64)>> {
+        for (top, point) in &self.all {
+            if self.ancestry.was_within(ino, *top, OPEN - 1).await? {
+                return Ok(Some((*top, *point)));
+            }
+        }
+        Ok(None)
+    }
+}
 
 async fn has_run_fork(view: View<'_>, inodes: &[u64]) -> Result<bool> {
     for ino in inodes {
@@ -48,6 +101,18 @@ impl Session {
     pub async fn inode_in_fork(&self, fork: Ino, original: Ino) -> Result<Option<Ino>> {
         let part = self.zone.view(At::Latest).await?.part(fork.0).await?;
         Ok(part.and_then(|part| part.shown(original.0)).map(Ino))
+    }
+
+    /// Returns the path of the fork that an inode belongs to, and whether it is a run fork. It checks no
+    /// permissions.
+    #[doc(hidden)]
+    pub async fn fork_of_inode(&self, ino: Ino) -> Result<Option<(String, bool)>> {
+        let view = self.zone.view(At::Latest).await?;
+        let Some(part) = view.part(ino.0).await? else {
+            return Ok(None);
+        };
+        let place = view.path_of(part.root()).await?;
+        Ok(place.map(|(path, _)| (path, part.record.is_run_fork())))
     }
 
     /// Returns the inode from which an inode of a fork is inherited.

@@ -191,14 +191,25 @@ impl Search<'_, '_> {
             let Some((state, removal)) = deleted.filter(|_| !stays && way.len() < DEPTH_MAX) else {
                 return Ok(());
             };
-            way.push((here, state.name, removal));
+            let has_left = state.departure(here).is_some() && !self.work.ours.contains(removal);
+            let moved = has_left.then(|| state.file_id(here));
+            way.push((here, state.name, removal, moved));
             here = state.parent;
         }
         here = self.found.heirs.get(&here).map_or(here, |(heir, _)| *heir);
         let mut more = Parents::default();
-        for (deleted, name, removal) in way.into_iter().rev() {
+        for (deleted, name, removal, moved) in way.into_iter().rev() {
             let name = (here, name);
-            match self.occupant(&name).await? {
+            let occupant = self.occupant(&name).await?;
+            // A directory that has moved to another zone still exists, so it is its only heir.
+            if moved.is_some() {
+                let Some(heir) = occupant else { return Ok(()) };
+                let state = view.last_state(heir.ino).await?;
+                if state.map(|it| it.file_id(heir.ino)) != moved {
+                    return Ok(());
+                }
+            }
+            match occupant {
                 Some(heir) if self.may_inherit(deleted, removal, heir).await? => {
                     more.heirs.insert(deleted, (heir.ino, name));
                     here = heir.ino;
@@ -246,7 +257,7 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Two repositories are never mixed, and no file returns to a place where more people can read it.
+    /// Repositories and zones are never mixed, and no file returns to where more people can read it.
     async fn may_inherit(
         &mut self,
         deleted: u64,
@@ -264,6 +275,7 @@ impl Search<'_, '_> {
             return Ok(false);
         };
         if heir.kind != kind_code(FileKind::Directory)
+            || self.tx.tree().mounts.is_subzone(deleted)
             || self.directories.around(deleted).await?.repository == Some(deleted)
         {
             return Ok(false);

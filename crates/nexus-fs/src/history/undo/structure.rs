@@ -180,7 +180,15 @@ impl TreeCheck<'_, '_> {
                 }
             }
         };
-        Ok(Some(Problem::unforceable(dentry.ino, by)))
+        let mut problem = Problem::unforceable(dentry.ino, by);
+        let directory = self.tx.view().last_state(parent).await?;
+        if directory.is_some_and(|it| it.departure(parent).is_some()) {
+            problem.cause.message = Some(
+                "the directory to which this would return has moved to another zone; move it back and \
+                 repeat the command, or copy the earlier state with `nexus cp -r --at`",
+            );
+        }
+        Ok(Some(problem))
     }
 
     /// Returns whether an inode is older than the operations being undone, even if it is in a

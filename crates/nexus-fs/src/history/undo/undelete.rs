@@ -49,7 +49,7 @@ impl Comparison<'_> {
                 }
                 heir = Some(ino);
             } else if let Some(other) = occupant {
-                if !(entry.is_dir() && other.is_dir()) {
+                if !(entry.is_dir() && other.is_dir()) || self.now.tree.mounts.is_subzone(ino) {
                     self.selection
                         .remaining
                         .insert(Remains::NameTaken.at(Some(path)));

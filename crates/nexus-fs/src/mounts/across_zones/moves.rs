@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use nexus_api::{ListQueues, ask};
-use nexus_kernel::{Error, KeyRange, Kind, Result, Revision, Timestamp};
+use nexus_kernel::{Error, KeyRange, Kind, Result, Revision, Scan, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::helpers::none_if;
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,8 @@ pub struct Stay {
     pub file: FileId,
     /// The present path, or the last one.
     pub path: String,
+    /// Whether it is a directory.
+    pub is_dir: bool,
     /// The owner.
     pub owner: String,
     /// The author of the last content.
@@ -77,6 +79,7 @@ impl Session {
             ino,
             file: last.file_id(ino),
             path,
+            is_dir: last.is_dir(),
             owner: last.owner.clone(),
             author: author(&last).to_owned(),
             created: last.created,
@@ -153,7 +156,33 @@ impl Session {
         ))
     }
 
-    /// Returns the topmost inodes that have come to a path from another zone since a time, or have left
+    /// Returns every move that has taken an inode's file to another zone, even if it was undone.
+    #[doc(hidden)]
+    pub async fn departures_of(&self, ino: u64) -> Result<Vec<MoveRecord>> {
+        let scan = Scan::forward(keys::inode_history_of(ino), PAGE);
+        let (mut pages, mut moves) = (self.zone.scanner(scan), Vec::new());
+        while let Some(rows) = pages.next_page().await? {
+            for row in rows {
+                let ended: Ended = records::decode(row.value.bytes)?;
+                let state: InodeRecord = records::decode(ended.into_known())?;
+                moves.extend(state.departure(ino).cloned());
+            }
+        }
+        Ok(moves)
+    }
+
+    /// Returns the path that an inode had at a time.
+    #[doc(hidden)]
+    pub async fn path_at_time(&self, ino: u64, time: i64) -> Result<Option<String>> {
+        let view = self.zone.view(At::Time(Timestamp(time))).await;
+        let Some(view) = none_if(Kind::NotFound, view)? else {
+            return Ok(None);
+        };
+        let place = none_if(Kind::NotFound, view.path_of(ino).await)?;
+        Ok(place.flatten().map(|it| it.0))
+    }
+
+    /// Returns the inodes that have come to a path from another zone since a time, or have left
     /// it for one. This reads the whole directory as it is, and as it was.
     #[doc(hidden)]
     pub async fn moved_since(&self, path: &str, time: i64) -> Result<Vec<u64>> {
@@ -175,7 +204,8 @@ impl Session {
             let newest = last.departure(entry.ino).or(last.arrival(entry.ino));
             if newest.is_some_and(|it| it.time > time) {
                 moved.push(entry.ino);
-            } else if entry.is_dir() {
+            }
+            if entry.is_dir() {
                 let mut pages = view.child_pages(entry.ino, PAGE);
                 while let Some(children) = pages.next_page().await? {
                     pending.extend(children.into_iter().map(|it| it.dentry));

@@ -59,8 +59,6 @@ pub(super) struct History {
     inodes: HashMap<u64, Known>,
     /// The changes of live rows that wait for the end of the pass, so that no name lacks its inode.
     deferred: BTreeMap<Bytes, Option<Bytes>>,
-    /// The paths of the forks that have files of the directory, and stay behind.
-    pub(super) forks: Vec<String>,
     erased: watch::Receiver<BTreeSet<u64>>,
     _no_collection: [OwnedRwLockReadGuard<()>; 2],
 }
@@ -160,7 +158,6 @@ impl History {
             rename,
             top,
             depth: 0,
-            forks: Vec::new(),
             from: 0,
             copied: 0,
             until: 0,

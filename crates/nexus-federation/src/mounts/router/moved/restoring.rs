@@ -2,18 +2,20 @@
 //! zone alone would delete one that has come, and duplicate one that has left.
 
 use nexus_api::path::is_within;
-use nexus_api::time::nanos;
+use nexus_api::time::{format_rfc3339, nanos};
 use nexus_api::{
-    GetSnapshot, MountFilter, MountUndo, NEEDS_JOB, Replace, Restore, StatPath, UndoRemainder,
-    UndoReport, ZONE_MOUNT, ask,
+    At, GetSnapshot, MountFilter, MountUndo, NEEDS_JOB, Replace, Restore, Stat, StatPath,
+    UndoRemainder, UndoReport, WriteOptions, ZONE_MOUNT, ask,
 };
 use nexus_dispatch::Caller;
+use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile};
 use nexus_fs::{At as When, normalize};
-use nexus_kernel::{Error, Kind, Outcome, Result, Revision};
+use nexus_kernel::{Error, Kind, Outcome, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
 use super::{MOVES_MAX, report_rename};
+use crate::mounts::mapping::rebase;
 use crate::mounts::moves::Described;
 use crate::mounts::router::Router;
 use crate::mounts::router::restoring::paths_at;
@@ -27,6 +29,8 @@ struct Stray {
     now: String,
     then: String,
     has_come: bool,
+    /// The restored point, as every zone understands it.
+    at: At,
 }
 
 impl Stray {
@@ -43,6 +47,33 @@ impl Stray {
             job: None,
         }
     }
+}
+
+/// Orders the renames, and drops those that the rename of a directory includes.
+fn in_order(mut strays: Vec<Stray>) -> Vec<Stray> {
+    strays.sort_by_key(|it| std::cmp::Reverse((!it.has_come, it.then.clone())));
+    let mut ordered = Vec::new();
+    let come = Vec::from_iter(
+        strays
+            .iter()
+            .filter(|it| it.has_come)
+            .map(|it| it.now.clone()),
+    );
+    strays.retain(|it| {
+        !(it.has_come
+            && come
+                .iter()
+                .any(|top| it.now != *top && is_within(&it.now, top)))
+    });
+    while let Some(stray) = strays.pop() {
+        if stray.now != stray.then {
+            for later in &mut strays {
+                rebase(&mut later.now, &stray.now, &stray.then);
+            }
+            ordered.push(stray);
+        }
+    }
+    ordered
 }
 
 fn cannot_return(stray: &Stray) -> Error {
@@ -62,13 +93,16 @@ impl Router {
         restore: Restore,
     ) -> Result<UndoReport> {
         let who = &caller.context;
-        let strays = self.strays(who, &restore).await?;
+        let mut strays = self.strays(who, &restore).await?;
         if strays.is_empty() {
             return self.restore(caller, restore).await;
         }
         self.check_restore(caller, &restore, &strays).await?;
         let (mut renamed, mut remaining, mut commits) = (Vec::new(), Vec::new(), Vec::new());
-        for stray in strays {
+        strays.reverse();
+        let mut seen = Vec::new();
+        while let Some(stray) = strays.pop() {
+            seen.push(stray.then.clone());
             let replace = if stray.has_come {
                 Replace::Refuse
             } else {
@@ -97,6 +131,19 @@ impl Router {
                     message: DUPLICATED.to_owned(),
                 }),
             }
+            // A directory may have taken along what was moved into it.
+            if strays.is_empty() && !restore.dry_run {
+                strays = self
+                    .strays(who, &restore)
+                    .await
+                    .map_err(Error::outcome_unknown)?;
+                strays.retain(|it| !seen.contains(&it.then));
+                strays.reverse();
+            }
+        }
+        for stray in renamed.iter().filter(|_| !restore.dry_run) {
+            let restored = self.restore_far_end(caller, stray).await;
+            commits.extend(restored.map_err(Error::outcome_unknown)?);
         }
         let mut report = self.restore_rest(caller, restore, &renamed).await?;
         for stray in renamed {
@@ -105,6 +152,70 @@ impl Router {
         report.mounts.extend(commits);
         report.remaining.extend(remaining);
         Ok(report)
+    }
+
+    /// Restores the content of a file that was sent back, or what a file had replaced when it left.
+    #[compile_once]
+    async fn restore_far_end(&self, caller: &Caller, stray: &Stray) -> Result<Option<MountUndo>> {
+        let (who, at) = (&caller.context, stray.at.clone());
+        let path = if stray.has_come {
+            &stray.then
+        } else {
+            &stray.now
+        }
+        .clone();
+        let Some(then) = self.entry_then(who, &path, &at).await else {
+            return Ok(None);
+        };
+        match self.entry_at(who, &path, true).await? {
+            Some(now) if stray.has_come && !now.is_dir() && now.etag != then.etag => {
+                // A move onto another file continues that one's versions, so a rollback will not do.
+                let options = ReadOptions {
+                    at,
+                    ..ReadOptions::default()
+                };
+                let content = self
+                    .call(
+                        who,
+                        OpenFile {
+                            path: path.clone(),
+                            options,
+                        },
+                    )
+                    .await?;
+                let (body, options) = (Body::Streamed(content.body), WriteOptions::default());
+                let changed = self
+                    .call(
+                        who,
+                        WriteFile {
+                            path,
+                            body,
+                            options,
+                        },
+                    )
+                    .await?;
+                Ok(Some(stray.commit(changed.revision)))
+            }
+            None if !stray.has_come => {
+                let report = self
+                    .restore(
+                        caller,
+                        ask!(Restore {
+                            path,
+                            at,
+                            only_deleted: true
+                        }),
+                    )
+                    .await?;
+                Ok(Some(MountUndo {
+                    path: report.zone_path,
+                    revisions: report.revisions,
+                    operations: Vec::new(),
+                    job: None,
+                }))
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Fails before anything is renamed if the restore would fail later.
@@ -128,10 +239,13 @@ impl Router {
                     .entry_at(&caller.context, &stray.then, true)
                     .await?
                     .is_some()
-                    || self
-                        .entry_at(&caller.context, stray.directory(), false)
-                        .await?
-                        .is_none())
+                    || !strays
+                        .iter()
+                        .any(|it| is_within(stray.directory(), &it.then))
+                        && self
+                            .entry_at(&caller.context, stray.directory(), false)
+                            .await?
+                            .is_none())
             {
                 return Err(cannot_return(stray));
             }
@@ -150,7 +264,10 @@ impl Router {
         let mut paths = selected(&restore)?;
         for stray in renamed {
             if paths.contains(&stray.now)
-                && !self.existed(&caller.context, &stray.now, &restore).await
+                && self
+                    .entry_then(&caller.context, &stray.now, &restore.at)
+                    .await
+                    .is_none()
             {
                 paths.retain(|it| *it != stray.now);
                 restore.paths.clone_from(&paths);
@@ -168,8 +285,8 @@ impl Router {
     }
 
     #[compile_once]
-    async fn existed(&self, who: &Context, path: &str, restore: &Restore) -> bool {
-        let (path, at) = (path.to_owned(), restore.at.clone());
+    async fn entry_then(&self, who: &Context, path: &str, at: &At) -> Option<Stat> {
+        let (path, at) = (path.to_owned(), at.clone());
         self.call(
             who,
             ask!(StatPath {
@@ -179,7 +296,7 @@ impl Router {
             }),
         )
         .await
-        .is_ok()
+        .ok()
     }
 
     /// Finds the files that have come, followed by those that have left.
@@ -196,7 +313,9 @@ impl Router {
         );
         let is_one_zone = matches!(when, When::Revision(_) | When::Operation(_));
         let exists = self.entry_at(who, top, true).await?.is_some();
-        if paths == ["/"] && !is_one_zone || !exists && !self.existed(who, top, restore).await {
+        if paths == ["/"] && !is_one_zone
+            || !exists && self.entry_then(who, top, &restore.at).await.is_none()
+        {
             return Ok(strays);
         }
         let Some(own) = self.zone_in_tree(who, top).await? else {
@@ -224,28 +343,23 @@ impl Router {
                 .ask_about_moves(&at.zone, MoveCall::Since(at.path.clone(), time))
                 .await?;
             for file in moved {
-                if is_restored(&file)
-                    && file.stay.created <= time
-                    && let Some(other) = self.far_end(&file, time).await?
-                    && !is_restored(&other)
+                // Its directory may have been renamed before it left. The zone takes that back.
+                let exit =
+                    (file.stay.to.is_some() && is_restored(&file)).then(|| file.stay.path.clone());
+                if file.stay.created <= time
+                    && let Some([now, then]) = self.both_ends(file, time).await?
+                    && is_restored(&now) != is_restored(&then)
                 {
-                    let has_come = file.stay.to.is_none();
-                    let [now, then] = if has_come {
-                        [file, other]
-                    } else {
-                        [other, file]
-                    }
-                    .map(|it| it.stay.path);
                     strays.push(Stray {
-                        now,
-                        then,
-                        has_come,
+                        has_come: is_restored(&now),
+                        now: now.stay.path,
+                        then: exit.unwrap_or(then.stay.path),
+                        at: At::from(format_rfc3339(Timestamp(time))),
                     });
                 }
             }
         }
-        strays.sort_by_key(|it| !it.has_come);
-        Ok(strays)
+        Ok(in_order(strays))
     }
 
     /// Returns `None` if nothing has happened since the point, or if the restore will refuse it.
@@ -277,9 +391,9 @@ impl Router {
         })
     }
 
-    /// Returns where a file that has left is now, or where one that has come was at a time.
+    /// Returns where a moved file is now, and where it was at a time.
     #[compile_once]
-    async fn far_end(&self, file: &Described, time: i64) -> Result<Option<Described>> {
+    async fn both_ends(&self, file: Described, time: i64) -> Result<Option<[Described; 2]>> {
         let (has_left, mut end) = (file.stay.to.is_some(), file.clone());
         for _ in 0..MOVES_MAX {
             let next = match has_left {
@@ -292,7 +406,17 @@ impl Router {
                 None => return Ok(None),
             }
         }
-        Ok((end.stay.ended.is_none() == has_left).then_some(end))
+        let [now, mut then] = if has_left { [end, file] } else { [file, end] };
+        if now.stay.ended.is_some() || then.stay.ended.is_none() {
+            return Ok(None);
+        }
+        let call = MoveCall::PathAt(then.stay.ino, time);
+        let path: Option<String> = self.space.site().ask_about_moves(&then.zone, call).await?;
+        if let Some(path) = path {
+            then.stay.path = path;
+            rebase(&mut then.stay.path, "/", &then.top);
+        }
+        Ok(Some([now, then]))
     }
 }
 

@@ -1,27 +1,44 @@
 //! Undoes both halves of a move together. One zone brings the old inode back, and the other removes the
 //! new one. If others have changed that since, it is renamed over the old one instead.
+//! What they have added to a moved directory is renamed into the old one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nexus_api::path::is_within;
-use nexus_api::{MountUndo, OnConflict, Replace, Undo, UndoKind, UndoReport, ZONE_MOUNT, ask};
+use nexus_api::path::{is_within, join};
+use nexus_api::{
+    ListDirectory, MountUndo, OnConflict, Remove, Replace, Undo, UndoConflict, UndoKind,
+    UndoRemainder, UndoReport, ZONE_MOUNT, ask,
+};
 use nexus_dispatch::Caller;
-use nexus_kernel::{Error, Kind, Outcome, Result};
+use nexus_fs::normalize;
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
-use super::report_rename;
+use super::{MOVES_MAX, report_rename};
 use crate::mounts::moves::Described;
 use crate::mounts::router::Router;
 use crate::transport::messages::MoveCall;
+
+const OUTSIDE: &str = "a file was moved between another zone and the path to which the undo is limited; \
+    repeat the undo with a path that contains both places, or choose files with --only";
+const MOVED_ON: &str = "a file was moved from here to another zone, and others have moved it on; undo \
+    their move first, choose other files with --only, or force the undo to get a second copy";
+const DELETED: &str = "a file was moved from here to another zone, where others have deleted or replaced \
+    it; skipping or forcing this conflict brings it back";
+const TORN: &str = "this directory has returned to another zone without some of what others added; move \
+    the rest with `nexus mv`";
+
+/// A zone and one of its revisions.
+type Commit = (String, u64);
 
 /// The moves that an undo concerns.
 #[derive(Default)]
 struct Moves {
     /// The old inode and the new one, by the zone and the number of the latter.
     pairs: BTreeMap<(String, u64), [Described; 2]>,
-    /// The selected operations, each with its zone.
-    selected: BTreeSet<(String, u64)>,
+    /// The selected operations.
+    selected: BTreeSet<Commit>,
     /// The inodes that the selected operations have not only moved.
     changed: BTreeSet<(String, u64)>,
 }
@@ -61,7 +78,7 @@ fn include_half(whole: &mut UndoReport, mut half: UndoReport) {
 
 impl Moves {
     /// Returns an undo for each commit with a half that is not selected, and whether it brings files back.
-    fn other_halves(&self, undo: &Undo) -> Vec<(bool, Undo)> {
+    fn other_halves(&self, undo: &Undo) -> Vec<(Commit, (bool, Undo))> {
         let is_whole = undo.operation.or(undo.save).is_some() && undo.paths.is_empty();
         let mut halves = BTreeMap::new();
         for [old, new] in self.pairs.values() {
@@ -81,7 +98,7 @@ impl Moves {
                 }
             }
         }
-        halves.into_values().rev().collect()
+        halves.into_iter().rev().collect()
     }
 
     /// Returns the moves whose only conflict is that others have changed the file in its new place.
@@ -100,8 +117,103 @@ impl Moves {
         pairs
     }
 
+    /// Returns the inode that a file had before the first of its moves.
+    fn origin<'m>(&'m self, old: &'m Described) -> &'m Described {
+        let earlier =
+            |it: &&'m Described| Some(&self.pairs.get(&(it.zone.clone(), it.stay.ino))?[0]);
+        std::iter::successors(Some(old), earlier)
+            .take(MOVES_MAX)
+            .last()
+            .unwrap_or(old)
+    }
+
+    /// Adds the conflicts that no zone can see by itself.
+    fn add_conflicts(&self, undo: &Undo, plan: &mut UndoReport) {
+        let top = undo.path_prefix.as_deref().unwrap_or("/");
+        let top = normalize(top).unwrap_or(top);
+        let is_selected =
+            |it: &Described, revision| self.selected.contains(&(it.zone.clone(), revision));
+        for pair @ [old, new] in self.pairs.values() {
+            // With a revision, the path also says which zone is meant.
+            let is_limited = undo.session.is_some() || undo.actor.is_some();
+            let inside = pair
+                .iter()
+                .filter(|it| is_within(&it.stay.path, top))
+                .count();
+            let origin = self.origin(old);
+            let is_gone = is_selected(new, new.stay.begun)
+                && new.stay.ended.is_some_and(|it| !is_selected(new, it));
+            let message = match is_gone {
+                _ if is_limited && inside == 1 => OUTSIDE,
+                true if new.stay.to.is_some() => MOVED_ON,
+                true if !is_selected(origin, origin.stay.begun) => DELETED,
+                _ => continue,
+            };
+            // The caller may see only the paths that the plan names.
+            let is_named = plan.effects.iter().any(|it| it.path == origin.stay.path);
+            plan.conflicts.push(UndoConflict {
+                path: if is_named {
+                    origin.stay.path.as_str()
+                } else {
+                    top
+                }
+                .to_owned(),
+                revision: None,
+                actor: None,
+                can_force: message != OUTSIDE,
+                collected: false,
+                message: Some(message.to_owned()),
+            });
+        }
+        plan.conflicts.dedup();
+    }
+
+    /// Returns the moved directories that a plan keeps, each after its origin, the deepest first.
+    fn kept(&self, undo: &Undo, plan: &UndoReport) -> Vec<[Described; 2]> {
+        let is_chosen = |file: &Described| {
+            undo.paths.is_empty() || undo.paths.iter().any(|it| is_within(&file.stay.path, it))
+        };
+        let mut kept = Vec::new();
+        for [old, new] in self.pairs.values() {
+            if new.stay.is_dir
+                && (is_chosen(old) || is_chosen(new))
+                && !plan
+                    .conflicts
+                    .iter()
+                    .any(|it| is_within(&it.path, &new.stay.path))
+            {
+                kept.push([self.origin(old).clone(), new.clone()]);
+            }
+        }
+        kept.sort_by(|one, other| other[1].stay.path.cmp(&one[1].stay.path));
+        kept
+    }
+
+    /// Returns the topmost inodes that a plan takes back to another zone.
+    fn leaving<'m>(
+        &'m self,
+        plan: &UndoReport,
+        renamed: [&'m [[Described; 2]]; 2],
+    ) -> Vec<&'m Described> {
+        let mut files = Vec::from_iter(self.pairs.values().map(|it| &it[1]));
+        files.retain(|it| has_effect(plan, UndoKind::Remove, it));
+        files.extend(renamed.into_iter().flatten().map(|it| &it[1]));
+        files.retain(|it| it.stay.ended.is_none());
+        files.sort_by(|one, other| one.stay.path.cmp(&other.stay.path));
+        files.dedup_by(|it, top| it.zone == top.zone && is_within(&it.stay.path, &top.stay.path));
+        files
+    }
+
     /// Refuses a plan with conflicts that the caller did not allow, or that would lose a file.
     fn check(&self, undo: &Undo, plan: &UndoReport) -> Result<()> {
+        for conflict in &plan.conflicts {
+            let message = match conflict.message.as_deref() {
+                Some(OUTSIDE) => OUTSIDE,
+                Some(MOVED_ON) if undo.on_conflict != OnConflict::Force => MOVED_ON,
+                _ => continue,
+            };
+            return Err(Error::conflict(message).with("path", &conflict.path));
+        }
         let first = plan
             .conflicts
             .iter()
@@ -144,29 +256,22 @@ impl Router {
         if !self.follows_moves() {
             return self.undo(caller, undo).await;
         }
-        // A whole session has both halves of its moves.
-        let is_whole =
-            undo.session.is_some() && undo.path_prefix.is_none() && undo.paths.is_empty();
-        if is_whole && !undo.dry_run && undo.on_conflict == OnConflict::Abort {
-            match self.undo(caller, undo.clone()).await {
-                Err(error)
-                    if error.kind() == Kind::Conflict && error.outcome() == Outcome::NotApplied => {
-                }
-                done => return done,
-            }
-        }
         let who = &caller.context;
         let Ok(mut plan) = self.undo(&Caller::new(who.clone()), trial_of(&undo)).await else {
             return self.undo(caller, undo).await;
         };
-        let moves = self.moves_in(who, &plan).await?;
+        let mut moves = self.moves_in(who, &undo, &plan).await?;
         let mut halves = Vec::new();
-        for (is_old, half) in moves.other_halves(&undo) {
+        for (commit, (is_old, half)) in moves.other_halves(&undo) {
+            if self.is_in_removed_zone(who, &half, &plan).await? {
+                continue;
+            }
             match self.in_one_zone(caller, trial_of(&half)).await {
                 Err(error) if error.kind() == Kind::AlreadyExists => continue,
                 part => include_half(&mut plan, part?),
             }
             halves.push((is_old, half));
+            moves.selected.insert(commit);
         }
         let mut edited = Vec::new();
         for pair in moves.edited(&undo, &plan) {
@@ -178,6 +283,8 @@ impl Router {
             );
         }
         report_renames(&mut plan, &edited);
+        let kept = moves.kept(&undo, &plan);
+        moves.add_conflicts(&undo, &mut plan);
         let tops = Vec::from_iter(
             halves
                 .iter()
@@ -188,12 +295,21 @@ impl Router {
             if !moves.pairs.is_empty() {
                 moves.check(&undo, &report)?;
             }
+            for it in moves.leaving(&report, [&edited[..], &kept[..]]) {
+                self.await_unused(who, (&it.zone, it.stay.ino), &it.stay.path, None)
+                    .await?;
+            }
             if !edited.is_empty() && undo.on_conflict == OnConflict::Abort {
                 undo.on_conflict = OnConflict::Skip;
             }
             report = self.undo_halves(caller, &undo, halves).await?;
             self.rename_back(who, &undo, &edited).await?;
             report_renames(&mut report, &edited);
+            for pair in &kept {
+                self.reunite(who, pair, &mut report)
+                    .await
+                    .map_err(unfinished)?;
+            }
         }
         report.remaining.retain(|it| {
             it.cause != "zone" || it.path.as_ref().is_none_or(|it| !tops.contains(it))
@@ -238,18 +354,13 @@ impl Router {
         undo: &Undo,
         edited: &[[Described; 2]],
     ) -> Result<()> {
-        // Otherwise a second undo of the session would take these renames back.
-        let (who, mut arrivals) = (
-            Context {
-                session: None,
-                ..who.clone()
-            },
-            BTreeMap::new(),
-        );
-        for [old, new] in edited {
-            self.move_back(&who, [&new.stay.path, &old.stay.path], Replace::Allow)
-                .await
-                .map_err(unfinished)?;
+        let (who, mut arrivals) = (without_session(who), BTreeMap::new());
+        for pair @ [_, new] in edited {
+            if let Some([to, from]) = self.present_paths(pair).await.map_err(unfinished)? {
+                self.move_back(&who, [&from, &to], Replace::Allow)
+                    .await
+                    .map_err(unfinished)?;
+            }
             arrivals.insert(
                 (new.zone.clone(), new.stay.begun),
                 undo_of(new, new.stay.begun),
@@ -272,16 +383,95 @@ impl Router {
         Ok(())
     }
 
+    /// Returns whether a half is in a removed subzone. Fails if the plan does not undo it there.
+    #[compile_once]
+    async fn is_in_removed_zone(
+        &self,
+        who: &Context,
+        half: &Undo,
+        plan: &UndoReport,
+    ) -> Result<bool> {
+        let top = half.path_prefix.as_deref().unwrap_or("/");
+        let at = self.zone_in_tree(who, top).await?;
+        if at.is_none_or(|it| it.path == "/") {
+            return Ok(false);
+        }
+        let parts = plan.mounts.iter().filter(|it| it.path == top);
+        let mut operations = parts.flat_map(|it| &it.operations);
+        if operations.any(|it| Some(it.0) == half.operation) {
+            return Ok(true);
+        }
+        let message = "a file was moved into or out of this zone, which has been removed; bring it back \
+                       with `nexus restore --deleted`, and repeat the undo";
+        Err(Error::conflict(message).with("path", top))
+    }
+
+    /// Returns the paths that two inodes have now, if both exist.
+    #[compile_once]
+    async fn present_paths(&self, pair: &[Described; 2]) -> Result<Option<[String; 2]>> {
+        let (site, mut paths) = (self.space.site(), Vec::new());
+        for file in pair {
+            let now = site
+                .describe_inodes(&file.zone, vec![file.stay.ino])
+                .await?
+                .pop();
+            paths.extend(
+                now.filter(|it| it.stay.ended.is_none())
+                    .map(|it| it.stay.path),
+            );
+        }
+        Ok(paths.try_into().ok())
+    }
+
+    /// Empties and removes the new inode of a directory whose old one has returned.
+    #[compile_once]
+    async fn reunite(
+        &self,
+        who: &Context,
+        pair: &[Described; 2],
+        report: &mut UndoReport,
+    ) -> Result<()> {
+        let Some([old, new]) = self.present_paths(pair).await? else {
+            return Ok(());
+        };
+        let who = without_session(who);
+        let page = self
+            .call(&who, ask!(ListDirectory { path: new.clone() }))
+            .await?;
+        for entry in page.entries {
+            let to = join(&old, entry.name());
+            // An entry that stays keeps the directory, which is reported.
+            if self
+                .move_back(&who, [&entry.path, &to], Replace::Refuse)
+                .await
+                .is_ok()
+            {
+                report_rename(report, &entry.path, &to);
+            }
+        }
+        match self.call(&who, ask!(Remove { path: new.clone() })).await {
+            Ok(_) => report.kept.retain(|it| !is_within(it, &new)),
+            Err(_) => report.remaining.push(UndoRemainder {
+                path: Some(new),
+                cause: "zone".to_owned(),
+                message: TORN.to_owned(),
+            }),
+        }
+        Ok(())
+    }
+
     /// Finds the moves of which a plan undoes at least one half.
     #[compile_once]
-    async fn moves_in(&self, who: &Context, plan: &UndoReport) -> Result<Moves> {
+    async fn moves_in(&self, who: &Context, undo: &Undo, plan: &UndoReport) -> Result<Moves> {
         let (site, mut moves) = (self.space.site(), Moves::default());
         let mut parts = vec![(&plan.zone_path, &plan.operations)];
         parts.extend(plan.mounts.iter().map(|it| (&it.path, &it.operations)));
         parts.retain(|it| !it.1.is_empty());
         let (mut files, mut records) = (Vec::new(), Vec::new());
         for (path, operations) in parts {
-            let Some(at) = self.zone_in_tree(who, path).await? else {
+            // The path of a removed subzone leads to the zone above it.
+            let at = self.zone_in_tree(who, path).await?;
+            let Some(at) = at.filter(|it| it.path == "/") else {
                 continue;
             };
             let operations = Vec::from_iter(operations.iter().map(|it| it.0));
@@ -299,28 +489,34 @@ impl Router {
             );
             let inos = Vec::from_iter(changed.iter().map(|it| it.0));
             for file in site.describe_inodes(&at.zone, inos).await? {
-                let (stay, kind) = (
-                    &file.stay,
-                    if file.stay.to.is_some() {
-                        UndoKind::BringBack
-                    } else {
-                        UndoKind::Remove
-                    },
-                );
-                let revision = stay.to.as_ref().and(stay.ended).unwrap_or(stay.begun);
-                if moves.selected.contains(&(at.zone.clone(), revision))
-                    && (has_effect(plan, kind, &file) || has_conflict(plan, &file))
-                    && let Some(record) = stay.to.as_ref().or(stay.from.as_ref())
-                {
-                    records.push(record.clone());
-                    files.push(file);
+                let stay = &file.stay;
+                for (kind, record, revision) in [
+                    (
+                        UndoKind::BringBack,
+                        &stay.to,
+                        stay.ended.unwrap_or_default(),
+                    ),
+                    (UndoKind::Remove, &stay.from, stay.begun),
+                ] {
+                    let is_chosen = undo.paths.is_empty()
+                        && undo
+                            .path_prefix
+                            .as_ref()
+                            .is_none_or(|it| is_within(&stay.path, it));
+                    if let Some(record) = record
+                        && moves.selected.contains(&(at.zone.clone(), revision))
+                        && (is_chosen || has_effect(plan, kind, &file) || has_conflict(plan, &file))
+                    {
+                        records.push(record.clone());
+                        files.push((kind, file.clone()));
+                    }
                 }
             }
         }
         let ends = site.other_ends(&records).await?;
-        for (file, other) in files.into_iter().zip(ends) {
+        for ((kind, file), other) in files.into_iter().zip(ends) {
             let [old, new] = match other {
-                Some(other) if file.stay.to.is_some() => [file, other],
+                Some(other) if kind == UndoKind::BringBack => [file, other],
                 Some(other) => [other, file],
                 None => continue,
             };
@@ -330,6 +526,14 @@ impl Router {
             }
         }
         Ok(moves)
+    }
+}
+
+/// Keeps a second undo of the session from taking renames back.
+fn without_session(who: &Context) -> Context {
+    Context {
+        session: None,
+        ..who.clone()
     }
 }
 

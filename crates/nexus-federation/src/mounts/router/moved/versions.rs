@@ -2,8 +2,10 @@
 //! at the path and the revision that it had.
 
 use futures::TryStreamExt;
+use nexus_api::path::is_within;
 use nexus_api::{
-    At, Changed, ListSaves, ListVersions, Precondition, Rollback, Save, Version, WriteOptions,
+    At, Changed, LineagePage, ListSaves, ListVersions, MountFilter, Precondition, Rollback, Save,
+    TraceLineage, Version, WriteOptions,
 };
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{
@@ -90,12 +92,43 @@ impl Router {
             .iter()
             .rposition(|it| Some(it.revision.0) == list.before)
         {
+            let mut same = list.clone();
+            (same.before, same.limit) = (list.before.map(|it| it + 1), Some(1));
+            let own = self.in_one_zone(caller, same).await?.pop();
+            if own.map(|it| it.revision.0) == list.before {
+                return Err(Error::conflict(
+                    "the file has saves with this revision in two zones; list them with another limit",
+                ));
+            }
             earlier.drain(..=last);
             saves.clear();
         }
         earlier.truncate(limit.saturating_sub(saves.len()));
         saves.extend(self.readable_saves(who, earlier).await?);
         Ok(saves)
+    }
+
+    /// Lineage is not recorded between zones, so the response names the other zones of the tree.
+    #[compile_once]
+    pub(in crate::mounts::router) async fn lineage(
+        &self,
+        caller: &Caller,
+        trace: TraceLineage,
+    ) -> Result<LineagePage> {
+        let page = self.in_one_zone(caller, trace.clone()).await?;
+        if self.follows_moves() {
+            let root = "/".to_owned();
+            let mut tops = self
+                .paths_below(&caller.context, root.clone(), MountFilter::Subzones)
+                .await?;
+            tops.push(root);
+            tops.sort();
+            if let Some(own) = tops.iter().rposition(|top| is_within(&trace.path, top)) {
+                tops.remove(own);
+            }
+            self.left_out.extend(tops);
+        }
+        Ok(page)
     }
 
     pub(in crate::mounts::router) async fn open_file(

@@ -1,6 +1,7 @@
 //! An undo by revision works in one zone, but a merge, a restore or a move may have committed in several.
 //! This finds the other commits by their request id.
 
+use nexus_api::path::is_within;
 use nexus_api::quoting::shell_word;
 use nexus_api::time::format_rfc3339;
 use nexus_api::{At, MountFilter, ReadLog, Record, Undo, UndoReport, ask};
@@ -53,6 +54,12 @@ impl Router {
         };
         let mut zones = subzones("/").await?;
         zones.insert(0, "/".to_owned());
+        // These have reported a revision for each zone, to be reverted from the bottom up.
+        if matches!(record.operation.as_deref(), Some("undo" | "restore"))
+            && let Some(top) = undo.operation.and(undo.path_prefix.as_deref())
+        {
+            zones.retain(|zone| is_within(zone, top));
+        }
         let mut report = self.in_one_zone(caller, undo).await?;
         zones.retain(|zone| zone.trim_end_matches('/') != report.zone_path.trim_end_matches('/'));
         for zone in zones {

@@ -51,6 +51,9 @@ impl Planner<'_, '_> {
             return Ok(());
         };
         let Some(ours) = self.find(change, old).await? else {
+            if self.sides.has_left_zone(old.ino.0).await? {
+                self.conflict(MergeConflictKind::Renamed, self.path_by_name(&change.path));
+            }
             return Ok(());
         };
         if ours.record.file_kind() != old.kind {

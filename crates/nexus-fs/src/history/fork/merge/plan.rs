@@ -71,7 +71,7 @@ impl Plan {
         texts: &mut Texts,
     ) -> Result<Self> {
         let mut differences = differences(session, sides).await?;
-        check_not_split_off(sides, &differences).await?;
+        sides.check_not_split_off(&differences).await?;
         let count = differences.len();
         let mut planner = Planner {
             tx,
@@ -180,30 +180,6 @@ impl Plan {
     }
 }
 
-/// Refuses changes below a directory of the target that has since become a zone. They would look like
-/// changes to removed files, which a merge may drop.
-async fn check_not_split_off(sides: &Sides<'_>, changes: &[TreeChange]) -> Result<()> {
-    use nexus_api::path::{below, join};
-    for (point, _) in sides.view.mounts_in(&[sides.target.ino]).await? {
-        let directory = join(
-            &sides.fork_path,
-            below(&point, &sides.target.path).unwrap_or_default(),
-        );
-        let is_inside = |path: &String| below(path, &directory).is_some_and(|it| !it.is_empty());
-        if changes
-            .iter()
-            .any(|it| is_inside(&it.path) || it.old_path.iter().any(is_inside))
-        {
-            return Err(Error::conflict(
-                "the fork has changes in a directory that became a zone after the fork was made, so \
-                 nothing was merged; list the changes with `nexus diff`, and copy them with `nexus cp`",
-            )
-            .with("path", directory));
-        }
-    }
-    Ok(())
-}
-
 fn reaches_hidden(sides: &Sides<'_>) -> Error {
     Error::denied(
         "this merge would change files that are not shared with you; ask an administrator to merge the fork",
@@ -231,7 +207,7 @@ async fn without_run_forks(
 }
 
 /// Returns the changes in the fork since the base.
-async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeChange>> {
+pub(super) async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeChange>> {
     let fork = DentryRecord {
         ino: sides.root(),
         kind: kind_code(FileKind::Directory),

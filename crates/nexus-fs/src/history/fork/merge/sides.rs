@@ -9,6 +9,7 @@ use nexus_service_api::helpers::is_permitted;
 
 use super::history::{MergeHistory, Outcome};
 use crate::forks::{Part, part_of};
+use crate::history::fork::mounts::SplitOff;
 use crate::history::log::MERGE;
 use crate::resolve::ResolvedPath;
 use crate::session::Session;
@@ -17,7 +18,8 @@ use crate::tx::Tx;
 use crate::types::FileKind;
 use crate::view::View;
 
-/// A directory that a fork is merged into.
+/// A directory that a fork is merged into. If it has left with a split, its path and chain are those of the
+/// mount point.
 pub(super) struct Target {
     pub path: String,
     pub ino: u64,
@@ -110,6 +112,11 @@ impl<'a> Sides<'a> {
         self.part.root()
     }
 
+    /// Returns the inode at the target's path.
+    pub(super) fn top_of_target(&self) -> u64 {
+        self.target.chain.last().copied().unwrap_or(self.target.ino)
+    }
+
     /// Returns whether an inode was in the fork at a revision.
     pub(super) async fn contains(&self, revision: Revision, ino: u64) -> Result<bool> {
         // A removed directory keeps its inode until it is purged, so look for a path.
@@ -146,8 +153,8 @@ async fn find_target(
     needed: Action,
 ) -> Result<Target> {
     let origin = part.record.origin;
-    let path = match into {
-        Some(into) => into.to_owned(),
+    let (path, stands_for_origin) = match into {
+        Some(into) => (into.to_owned(), origin),
         None => path_of_origin(tx, origin).await?,
     };
     let place = tx.resolve(&path, true).await?;
@@ -159,7 +166,10 @@ async fn find_target(
         }
         _ => error,
     })?;
-    let ino = place.found()?.ino;
+    let ino = match place.found()?.ino {
+        ino if ino == stands_for_origin => origin,
+        ino => ino,
+    };
     if place.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&place.path));
     }
@@ -190,13 +200,20 @@ async fn find_target(
     })
 }
 
-async fn path_of_origin(tx: &Tx<'_>, origin: u64) -> Result<String> {
-    let found = tx.view().path_of(origin).await?;
+/// Returns the path and the inode of the origin, or of the mount point of the zone that now has it.
+async fn path_of_origin(tx: &Tx<'_>, origin: u64) -> Result<(String, u64)> {
+    let view = tx.view();
+    let (mut found, mut ino) = (view.path_of(origin).await?, origin);
+    if found.is_none()
+        && let Some((_, point)) = SplitOff::read(view).await?.find(origin).await?
+    {
+        (found, ino) = (view.mounts_in(&[point]).await?.pop(), point);
+    }
     let (path, _) = found.ok_or_else(|| {
         Error::not_found(
             "the directory that was forked no longer exists, or has since become a zone; name \
              another fork of it to merge into, or copy the changed files",
         )
     })?;
-    Ok(path)
+    Ok((path, ino))
 }

@@ -11,7 +11,6 @@ use nexus_tree::snapshot_record::SnapshotRecord;
 use super::History;
 use super::log::system_record;
 use crate::cleanup::purge::BEGUN;
-use crate::forks::parts::PartRecord;
 use crate::history::handover::{Handover, OPEN, PAGE};
 use crate::history::hidden_versions::{HIDDEN_ROWS, HiddenVersions};
 use crate::keys;
@@ -36,7 +35,6 @@ impl History {
         let (view, copy) = (old.view(At::Latest).await?, new.view(At::Latest).await?);
         self.copy_snapshots(view, zone).await?;
         self.copy_marks(view, copy).await?;
-        self.find_forks(view).await?;
         for (ino, known) in &self.inodes {
             let op = match (known.is_dir, known.is_named) {
                 _ if !known.is_live => continue,
@@ -71,20 +69,6 @@ impl History {
 }
 
 impl History {
-    async fn find_forks(&mut self, view: View<'_>) -> Result<()> {
-        let (_, above) = view.path_of(self.top).await?.unwrap_or_default();
-        let mut rows = view.scanner(keys::all_parts(), PAGE);
-        while let Some(row) = rows.next_row().await? {
-            let fork: PartRecord = records::decode(row.value.bytes)?;
-            if (self.has(fork.origin) || above.contains(&fork.origin))
-                && let Ok(Some((path, _))) = view.path_of(fork.root()).await
-            {
-                self.forks.push(path);
-            }
-        }
-        Ok(())
-    }
-
     /// Gives the new zone a part of every snapshot, because each can be read at any path.
     async fn copy_snapshots(&mut self, view: View<'_>, zone: &str) -> Result<()> {
         let (mut rows, mut count) = (view.scanner(keys::all_snapshots(None), PAGE), 0);
