@@ -248,7 +248,7 @@ impl Supervisor {
             points.extend(all.into_iter().map(|point| point.path));
             points.retain(|path| of.scope.reaches(path));
         }
-        if !points.is_empty() || !self.readers.is_empty() {
+        if !points.is_empty() || !self.readers.is_empty() || !self.interrupted().await?.is_empty() {
             let has_changed = of.may_have_changed.swap(false, Relaxed)
                 || points != self.points
                 || self.readers.values().any(Reader::is_outdated);
@@ -275,6 +275,7 @@ impl Supervisor {
         let survey = of.scope.survey_except(&tree, &asleep).await;
         let mut problem = survey.problem;
         if problem.is_none() {
+            self.drain_interrupted(&files, &survey.followed).await?;
             problem = self.drain_others(&survey.followed).await.err();
         }
         for mount in &survey.followed {
@@ -296,6 +297,57 @@ impl Supervisor {
         problem.map_or(Ok(()), Err)
     }
 
+    /// Until the first survey is complete, returns the mounts that were being read when the subscriber stopped.
+    async fn interrupted(&self) -> Result<Vec<(Mount, Place)>> {
+        let (context, mut found) = (&self.of.context, Vec::new());
+        if self.surveyed.is_some() || !context.has_mounts() {
+            return Ok(found);
+        }
+        let journal = context.zone.journal();
+        for (id, _) in journal.all(&entry_of(&self.of.id, "")).await? {
+            let Ok(via) = id.split('-').map(str::parse).collect() else {
+                continue;
+            };
+            let place: Option<Place> = read_entry(&journal, &entry_of(&self.of.id, &id)).await?;
+            found.extend(place.and_then(|it| {
+                Some((
+                    Mount {
+                        path: it.path.clone()?,
+                        via,
+                    },
+                    it,
+                ))
+            }));
+        }
+        Ok(found)
+    }
+
+    /// Reads the last changes of the mounts that have left the scope while the subscriber was stopped.
+    async fn drain_interrupted(&mut self, files: &Session, followed: &[Mount]) -> Result<()> {
+        let all = self.interrupted().await?;
+        for (mount, place) in &all {
+            if self.readers.contains_key(&mount.id())
+                || followed.iter().any(|it| it.via == mount.via)
+            {
+                continue;
+            }
+            let mut above = vec![Mount::own_zone()];
+            above.extend(all.iter().map(|it| it.0.clone()));
+            above.retain(|it| it != mount && mount.via.starts_with(&it.via));
+            let reading = Reading {
+                of: Arc::clone(&self.of),
+                above,
+                is_asleep: Arc::default(),
+                mount: mount.clone(),
+                files: files.clone(),
+                place: place.clone(),
+            };
+            self.readers
+                .insert(mount.id(), Reader::start(reading, Some(0)));
+        }
+        Ok(())
+    }
+
     /// Lets the readers of the mounts that are no longer followed catch up, and then forgets them.
     async fn drain_others(&mut self, followed: &[Mount]) -> Result<()> {
         let followed: HashSet<_> = followed.iter().map(Mount::id).collect();
@@ -312,6 +364,8 @@ impl Supervisor {
                     outcome = Err(why.with("mount", &reading.mount.path));
                     (reading, since)
                 }
+                // After a restart, the events that are still queued must be read again.
+                (_, Some((reading, Ok(())))) if !reading.is_stored().await => continue,
                 _ => {
                     edits.remove(&entry_of(&self.of.id, &id));
                     continue;

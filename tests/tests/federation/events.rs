@@ -72,6 +72,14 @@ fn a_webhook_gets_each_visible_change_of_its_subzones_once() {
         super::all(&node.cli(), script);
         assert_eq!(subjects.next().unwrap(), subject);
     }
+
+    // This node may not call the receiver.
+    node.kill();
+    let node = home.start();
+    super::all(&node.cli(), "write /co/eng/ml/last x; rm -r /co/eng");
+    node.kill();
+    let _node = start();
+    assert!(subjects.any(|it| it == "/co/eng/ml/last"));
 }
 
 #[test]

@@ -128,6 +128,8 @@ fn the_subzone_of_zone_format_14_follows_its_parent() {
     let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
     assert_eq!(ok(&ann, "cat /co/eng/f.txt"), "new");
     assert_eq!(ok(&admin, "cat /co/eng/f.txt --at before"), "old");
+    assert_eq!(ok(&admin, "cat /co/eng/f.txt --version 1"), "old");
+    assert_eq!(ok(&admin, "cat /co/eng/moved.txt --version 1"), "one");
     refused(
         &admin,
         &format!("write /co/eng/g {}", "x".repeat(2000)),

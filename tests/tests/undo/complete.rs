@@ -160,10 +160,8 @@ fn work_that_has_moved_to_another_zone_is_named() {
     ok(&lead, "zones split /eng");
     ok(&lead, "mv /moved /eng/moved");
     let left = &report(&lead, "undo --actor agent:coder", INCOMPLETE)["remaining"];
-    assert_eq!(
-        [&left[0]["path"], &left[1]["path"]],
-        ["/eng/split", "/moved"]
-    );
-    let limited = report(&lead, "undo --actor agent:coder --path /eng", INCOMPLETE);
-    assert_eq!(limited["remaining"][0]["path"], "/eng");
+    assert_eq!(left[0]["path"], "/moved");
+    assert!(left[1].is_null(), "{left}");
+    assert_eq!(node.http().read("/eng/split").status, 404);
+    assert_eq!(ok(&lead, "cat /eng/moved"), "text");
 }

@@ -81,3 +81,39 @@ fn a_large_undo_by_an_ordinary_key_survives_a_kill_and_has_one_redo() {
     paste_redo(&ann, &printed);
     assert_eq!(files(&ann), FILES + 1);
 }
+
+#[test]
+fn a_large_undo_takes_later_work_back_to_the_zone_that_files_came_from() {
+    let home = Home::new();
+    let node = home.start();
+    let (cli, team) = (node.cli(), Team::of(&node));
+    for line in [
+        "write -p /o/f 1",
+        "write /whole 2",
+        "write /edited 3",
+        "mkdir /s",
+        "zones split /s",
+    ] {
+        ok(&cli, line);
+    }
+    let write =
+        |number| json!({"op": "write", "path": path(number), "content": "", "parents": true});
+    for_each_file(&node.http(), write);
+    let remove = |number| json!({"op": "remove", "path": path(number)});
+    for_each_file(&node.http().with_key(&team.coder_key), remove);
+    for path in ["/o", "/whole", "/edited"] {
+        ok(&team.coder, &format!("mv {path} /s/"));
+    }
+    ok(&cli, "write /s/o/g 4");
+    ok(&cli, "write /s/edited 5");
+    ok(&cli, "undo --actor agent:coder");
+    for (line, expected) in [
+        ("ls /s", ""),
+        ("ls /o", "f\ng"),
+        ("cat /edited", "5"),
+        ("cat /whole", "2"),
+    ] {
+        assert_eq!(ok(&cli, line), expected);
+    }
+    assert_eq!(files(&cli), FILES);
+}

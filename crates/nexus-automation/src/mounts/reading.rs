@@ -112,6 +112,18 @@ impl Reading {
         self.advance(place, events).await
     }
 
+    /// Returns whether the subscriber is known to have processed all that was passed on.
+    pub(super) async fn is_stored(&self) -> bool {
+        let (journal, entry) = (
+            self.context().zone.journal(),
+            entry_of(&self.of.id, &self.mount.id()),
+        );
+        journal
+            .get(&entry)
+            .await
+            .is_ok_and(|it| it == Some(encode(&self.place)))
+    }
+
     async fn skip_to(&mut self, revision: u64) -> Result<()> {
         let mut place = self.place.clone();
         (place.after, place.cursor) = (Position::after(revision), None);

@@ -206,7 +206,7 @@ impl Transaction<'_> {
                 Ok(_) => roles.finish(site).await.map_err(Error::outcome_unknown)?,
                 // Roles that are left on an unused inode number have no effect.
                 Err(error) if error.outcome() == Outcome::NotApplied => {
-                    _ = roles.store(site, false).await
+                    _ = roles.store(site, false).await;
                 }
                 Err(_) => {}
             }

@@ -72,7 +72,7 @@ impl Paused<'_> {
             match file.zones.open_in_zone(file.ino, file.mode, false).await {
                 Ok(successor) => *self.opened = Some(successor),
                 Err(error) => {
-                    tracing::warn!(?error, ino = %file.ino, "cannot reopen a file after a rename")
+                    tracing::warn!(?error, ino = %file.ino, "cannot reopen a file after a rename");
                 }
             }
         }

@@ -103,7 +103,7 @@ pub(super) fn forward(signals: &mut Signals, terminal: Option<&Terminal>, send: 
             None if super::job::is_stopped() => send(SIGSTOP),
             None => send(SIGCONT),
             Some(it) if !(has_sent_stop || it.is_suspended()) || super::job::is_stopped() => {
-                it.resize()
+                it.resize();
             }
             Some(it) => {
                 let is_unreported = std::mem::take(&mut has_sent_stop) && !it.is_suspended();

@@ -36,12 +36,7 @@ impl Comparison<'_> {
             let (ino, mut heir) = (entry.ino, None);
             if occupant == Some(entry) {
                 heir = Some(ino);
-            } else if self
-                .now
-                .last_state(ino)
-                .await?
-                .is_some_and(|it| it.departure(ino).is_some())
-            {
+            } else if self.has_left_zone(ino).await? {
                 continue;
             } else if let Some(moved) = self.lives_on(&mut identity, entry).await? {
                 if !path::is_within(&moved, &within) {
@@ -92,6 +87,11 @@ impl Comparison<'_> {
             }
         }
         Ok(())
+    }
+
+    async fn has_left_zone(&self, ino: u64) -> Result<bool> {
+        let last = self.now.last_state(ino).await?;
+        Ok(last.is_some_and(|it| it.departure(ino).is_some()))
     }
 
     /// Returns the path of an entry that has only been moved or saved. A file that has lost a hard link

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_api::path::{is_within, join};
 use nexus_api::{
-    ListDirectory, MountUndo, OnConflict, Remove, Replace, Undo, UndoConflict, UndoKind,
+    ListDirectory, MountUndo, NEEDS_JOB, OnConflict, Remove, Replace, Undo, UndoConflict, UndoKind,
     UndoRemainder, UndoReport, ZONE_MOUNT, ask,
 };
 use nexus_dispatch::Caller;
@@ -19,6 +19,8 @@ use super::{MOVES_MAX, report_rename};
 use crate::mounts::moves::Described;
 use crate::mounts::router::Router;
 use crate::transport::messages::MoveCall;
+
+mod jobs;
 
 const OUTSIDE: &str = "a file was moved between another zone and the path to which the undo is limited; \
     repeat the undo with a path that contains both places, or choose files with --only";
@@ -257,8 +259,11 @@ impl Router {
             return self.undo(caller, undo).await;
         }
         let who = &caller.context;
-        let Ok(mut plan) = self.undo(&Caller::new(who.clone()), trial_of(&undo)).await else {
-            return self.undo(caller, undo).await;
+        let mut plan = match self.undo(&Caller::new(who.clone()), trial_of(&undo)).await {
+            Err(error) if undo.allow_job && error.fact(NEEDS_JOB).is_some() => {
+                return self.undo_as_job(caller, undo, &error).await;
+            }
+            plan => plan?,
         };
         let mut moves = self.moves_in(who, &undo, &plan).await?;
         let mut halves = Vec::new();
@@ -303,6 +308,9 @@ impl Router {
                 undo.on_conflict = OnConflict::Skip;
             }
             report = self.undo_halves(caller, &undo, halves).await?;
+            if !(edited.is_empty() && kept.is_empty()) {
+                self.await_jobs(who, &report).await.map_err(unfinished)?;
+            }
             self.rename_back(who, &undo, &edited).await?;
             report_renames(&mut report, &edited);
             for pair in &kept {
