@@ -122,6 +122,26 @@ fn why_checks_both_sides_of_a_mount() {
 }
 
 #[test]
+fn a_role_that_a_denial_cancels_does_not_show_the_mount_point() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    for (script, sees) in [
+        (
+            "write -p /co/deal/d/f x; restrict /co; zones split /co/deal; share /co/deal/d/f --with bob",
+            true,
+        ),
+        ("share /co/deal/d --with bob --as denied", false),
+        ("mv /co/deal/d/f /co/deal/f", true),
+        ("mv /co/deal/f /co/deal/d/f", false),
+        ("unshare /co/deal/d --with bob", true),
+    ] {
+        super::all(&admin, script);
+        assert_eq!(ok(&bob, "ls /").contains("co"), sees, "{script}");
+    }
+}
+
+#[test]
 fn the_subzone_of_zone_format_14_follows_its_parent() {
     let home = crate::crash::sample("zone-format-14");
     let node = home.start();

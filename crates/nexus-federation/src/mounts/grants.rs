@@ -15,16 +15,16 @@ use crate::transport::calls::Call;
 impl Site {
     async fn grants(&self) -> Result<Arc<Grants>> {
         let revision = self.state.shares.stamp()?.0;
-        let (roles, inodes) = self.state.shares.grants_below_root().await?;
+        let (roles, chains) = self.state.shares.grants_below_root().await?;
         Ok(Arc::new(Grants {
             revision,
             roles,
-            inodes,
+            chains,
         }))
     }
 
     /// Returns the grants in this subzone, and notes that its parent knows them.
-    pub(crate) async fn grants_for_parent(&self) -> Result<Vec<String>> {
+    pub(crate) async fn grants_for_parent(&self) -> Result<Vec<Vec<String>>> {
         let mut reported = self.state.inheritance.reported.lock().await;
         let grants = self.grants().await?;
         Ok(reported.insert(grants).roles.clone())
@@ -55,7 +55,7 @@ impl Site {
         };
         if !may_revive
             && known.revision == shares.stamp()?.0
-            && shares.are_in_tree(&known.inodes).await?
+            && shares.are_in_tree(&known.chains).await?
         {
             return Ok(true);
         }

@@ -129,7 +129,7 @@ impl Site {
             Some(before) if before.rules == now.rules => before,
             _ if self.state.is_read_only => now,
             _ => {
-                let grants: Vec<String> = self
+                let grants: Vec<Vec<String>> = self
                     .call(&zone, Call::Inherit(Box::new(now.clone())))
                     .await?;
                 self.state
@@ -216,7 +216,7 @@ impl Site {
 
     /// Puts the parent's rules in force in this subzone, unless it has later ones. Returns the grants
     /// below its root, whose holders must be able to see the mount point.
-    pub(crate) async fn inherit(&self, new: Inherited) -> Result<Vec<String>> {
+    pub(crate) async fn inherit(&self, new: Inherited) -> Result<Vec<Vec<String>>> {
         let (state, parent) = (&self.state, &new.rules.parent);
         let turn = state.inheritance.receiving.lock().await;
         state

@@ -98,9 +98,9 @@ impl HandedDown {
 pub(crate) struct Grants {
     /// The revision of the subzone's roles.
     pub revision: Revision,
-    pub roles: Vec<String>,
-    /// No role is lost while these inodes are in the tree.
-    pub inodes: Vec<u64>,
+    pub roles: Vec<Vec<String>>,
+    /// The roles stay the same while these chains of inodes are in the tree.
+    pub chains: Vec<Vec<u64>>,
 }
 
 /// The state of a zone as a subzone, and as a parent.

@@ -1,9 +1,9 @@
 //! The roles that pass between a subzone and its parent, as [texts](Shares::role_texts).
 //!
 //! The parent hands down the roles at the mount point. The subzone reports who has a role further down,
-//! and the parent records that on a placeholder inside the mount point, so that they can see the way there.
+//! and the parent records that on placeholders inside the mount point, so that they can see the way there.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use nexus_api::Role;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
@@ -20,10 +20,16 @@ use super::splitting::{ROOT, distinct, moved};
 
 /// The high bits of a placeholder's number. A mount point has none of them, because it is not in a fork.
 const INSIDE: u64 = 0x7f_ffff << 40;
+/// The most placeholders of one mount point. Each stands for the files that are under the same denials.
+const PLACEHOLDERS_MAX: usize = 256;
 
-/// Returns the inode number that stands for the files of the subzone at this mount point.
+/// Returns the first inode number that stands for files of the subzone at this mount point.
 pub(super) const fn inside(point: u64) -> u64 {
     INSIDE | point
+}
+
+const fn placeholder(point: u64, index: usize) -> u64 {
+    inside(point) - ((index as u64) << 40)
 }
 
 pub(super) fn is_barrier(tuple: &Tuple) -> bool {
@@ -167,14 +173,22 @@ impl Shares {
         self.change_all(&Context::system(), changes).await
     }
 
-    /// In a subzone, returns a viewer's role for each guest that has a role below the root directory,
-    /// and the inode of one such role for each.
-    pub async fn grants_below_root(&self) -> Result<(Vec<String>, Vec<u64>)> {
+    /// In a subzone, returns the roles of each placeholder: some denials, and a viewer's role for each guest
+    /// that has a role under them, below the root directory. Also returns the chains that this depends on.
+    pub async fn grants_below_root(&self) -> Result<(Vec<Vec<String>>, Vec<Vec<u64>>)> {
         let files = Filter {
             object_kind: Some("file"),
             ..Filter::default()
         };
-        let (mut tuples, mut inodes, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
+        let viewer = |id: String| {
+            text_of(&Tuple::new(
+                Object::file(ROOT),
+                Role::Viewer.as_str(),
+                subject(GROUP, &id),
+            ))
+        };
+        let mut free = BTreeSet::from_iter(self.group_that_enters().map(viewer));
+        let (mut denied, mut chains) = (BTreeMap::<_, BTreeSet<_>>::new(), Vec::new());
         for mut tuple in self.tuples_matching(&files)? {
             let inode = tuple.object.inode().unwrap_or(ROOT);
             if inode == ROOT || is_barrier(&tuple) || holder_of(&tuple).is_none() {
@@ -182,27 +196,49 @@ impl Shares {
             }
             (tuple.object, tuple.relation) = (Object::file(ROOT), Role::Viewer.as_str().to_owned());
             let text = text_of(&tuple);
-            if !seen.contains(&text) && self.way_to_grant(inode).await?.is_some() {
-                seen.insert(text);
-                inodes.push(inode);
-                tuples.push(tuple);
+            if !free.contains(&text)
+                && let Some((_, chain)) = self.way_to_grant(inode).await?
+            {
+                match self.denials_of_guests(&chain[1..])? {
+                    denials if denials.is_empty() => free.insert(text),
+                    denials => denied.entry(denials).or_default().insert(text),
+                };
+                chains.push(chain);
             }
         }
-        let viewer = |id: String| {
-            Tuple::new(
-                Object::file(ROOT),
-                Role::Viewer.as_str(),
-                subject(GROUP, &id),
-            )
-        };
-        tuples.extend(self.group_that_enters().map(viewer));
-        Ok((texts_of(tuples), inodes))
+        let mut placeholders = vec![Vec::from_iter(free)];
+        placeholders.extend(
+            denied
+                .into_iter()
+                .map(|(denials, grants)| denials.into_iter().chain(grants).collect()),
+        );
+        if placeholders.len() > PLACEHOLDERS_MAX {
+            // Together, their denials hide the mount point from more guests, and never from fewer.
+            let rest = placeholders.split_off(PLACEHOLDERS_MAX - 1);
+            placeholders.push(rest.concat());
+        }
+        Ok((placeholders, chains))
     }
 
-    /// Returns whether all inodes of some [grants](Self::grants_below_root) are still in the tree.
-    pub async fn are_in_tree(&self, inodes: &[u64]) -> Result<bool> {
-        for inode in inodes {
-            if self.way_to_grant(*inode).await?.is_none() {
+    fn denials_of_guests(&self, chain: &[u64]) -> Result<Vec<String>> {
+        let mut tuples = self
+            .relation_store
+            .index()?
+            .grants(chain, Timestamp(i64::MIN));
+        tuples.retain(|it| it.relation == Role::Denied.as_str() && holder_of(it).is_some());
+        Ok(texts_of(
+            tuples
+                .iter()
+                .map(|it| moved(it, ROOT, it.subject.clone()))
+                .collect(),
+        ))
+    }
+
+    /// Returns whether the chains of some [grants](Self::grants_below_root) are still in the tree.
+    pub async fn are_in_tree(&self, chains: &[Vec<u64>]) -> Result<bool> {
+        for chain in chains {
+            let now = self.way_to_grant(*chain.last().unwrap_or(&ROOT)).await?;
+            if now.is_none_or(|(_, now)| now != *chain) {
                 return Ok(false);
             }
         }
@@ -210,19 +246,35 @@ impl Shares {
     }
 
     /// In the zone `home`, records the [grants](Self::grants_below_root) in the subzone at `point`.
-    pub async fn set_grants_inside(&self, point: u64, home: &str, grants: &[String]) -> Result<()> {
-        let inode = inside(point);
-        let grants = tuples_of(inode, grants)?;
-        let new = grants
-            .iter()
-            .flat_map(|it| at_home(home, it, inode))
-            .collect();
-        self.replace(inode, self.roles_on(inode).await?, new).await
+    pub async fn set_grants_inside(
+        &self,
+        point: u64,
+        home: &str,
+        grants: &[Vec<String>],
+    ) -> Result<()> {
+        let mut count = grants.len().min(PLACEHOLDERS_MAX);
+        while count < PLACEHOLDERS_MAX
+            && !self.roles_on(placeholder(point, count)).await?.is_empty()
+        {
+            count += 1;
+        }
+        // The last comes first, so that a failure leaves no gap before those that must be emptied.
+        for index in (0..count).rev() {
+            let inode = placeholder(point, index);
+            let roles = tuples_of(inode, grants.get(index).map_or(&[], Vec::as_slice))?;
+            let new = roles
+                .iter()
+                .flat_map(|it| at_home(home, it, inode))
+                .collect();
+            self.replace(inode, self.roles_on(inode).await?, new)
+                .await?;
+        }
+        Ok(())
     }
 
     /// Like `Places::way_to`, for an inode that may be a placeholder.
     pub(super) async fn way_to_grant(&self, inode: u64) -> Result<Option<(String, Vec<u64>)>> {
-        if inode & INSIDE != INSIDE {
+        if inode & INSIDE < placeholder(0, PLACEHOLDERS_MAX - 1) {
             return self.places.way_to(inode).await;
         }
         let way = self.places.way_to(inode & !INSIDE).await?;
