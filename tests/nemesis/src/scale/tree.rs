@@ -30,7 +30,15 @@ impl Bench<'_> {
 
     /// Returns the write rate of clients that have followed `x-nexus-leader` to their zones.
     fn tree_rate(&mut self, nodes: usize) -> Result<f64> {
-        let cluster = self.start(Setup::default(), nodes)?;
+        // A node that is held to its share sends heartbeats late.
+        let settings = vec![("NEXUS_CLUSTER_ELECTION_TIMEOUT", "3s".to_owned())];
+        let cluster = self.start(
+            Setup {
+                settings,
+                ..Setup::default()
+            },
+            nodes,
+        )?;
         let zones = split_off(&cluster, BUSY_ZONES)?;
         let (clients, seconds) = (at_leaders(&cluster, &zones)?, self.options.seconds);
         let root = cluster
