@@ -69,6 +69,12 @@ fn an_independent_zone_is_named_until_it_is_adopted() {
     let said = admin.run(["share", "/co", "--with", "ann"]).stderr;
     assert!(String::from_utf8(said).unwrap().contains("/co/é,"));
     ok(&ann, "write /co/é,/g three");
+    super::all(&admin, "write -p /own/f x; zones split /own --independent");
+    let said = String::from_utf8(admin.run(["restrict", "/own"]).stderr).unwrap();
+    let advice = "unshare /own --with +everyone";
+    assert!(said.contains(advice), "{said}");
+    ok(&admin, advice);
+    ann.fails(["cat", "/own/f"]);
 
     ok(&admin, "zones adopt /co/é,");
     refused(&ann, "write /co/é,/g four", "your role");

@@ -11,7 +11,7 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{printable, shell_word};
 use crate::location::RemotePath;
-use crate::report::note;
+use crate::report::{note, warn};
 use crate::style::Style;
 
 #[derive(Args, Debug)]
@@ -117,6 +117,13 @@ impl Restrict {
             lift: self.lift
         });
         let sharing = app.client().await?.call(asked).await?;
+        let mut grants = sharing.grants.iter().filter(|it| it.role != Role::Denied);
+        if !self.lift && grants.any(|it| it.subject == "group:+everyone") {
+            warn(&format!(
+                "everyone still has a role in this mounted zone; remove it with `nexus unshare {} --with +everyone`",
+                shell_word(&sharing.path)
+            ));
+        }
         show(app, &sharing)
     }
 }
