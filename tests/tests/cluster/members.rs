@@ -60,7 +60,7 @@ fn an_invitation_lets_one_new_node_in() {
     );
     assert_eq!(
         run(&mut cluster.command(0, &["status"]))
-            .matches("127.")
+            .matches(":12027")
             .count(),
         2
     );

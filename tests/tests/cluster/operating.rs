@@ -164,7 +164,7 @@ fn an_administrators_key_manages_the_members_from_any_machine() {
     run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
     cluster.start(new);
     cluster.wait_until_up_to_date(0, new);
-    assert_eq!(cli.ok(["cluster", "status"]).matches("127.").count(), 3);
+    assert_eq!(cli.ok(["cluster", "status"]).matches(":12027").count(), 3);
 
     let elsewhere = Cli::new("http://127.0.0.1:1", cluster.key());
     elsewhere.ok(["cluster", "status", "-q", "--url", &cluster.url()]);
