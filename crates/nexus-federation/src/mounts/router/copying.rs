@@ -3,7 +3,7 @@
 use nexus_api::path::{below, is_within, join, relative};
 use nexus_api::*;
 use nexus_dispatch::Caller;
-use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile};
+use nexus_dispatch::requests::{Body, Content, OpenFile, ReadOptions, WriteFile};
 use nexus_fs::outages::incomplete;
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
@@ -155,6 +155,17 @@ impl Router {
         };
         let content = self.call(&caller.context, open).await?;
         options.mode = Some(content.stat.mode);
+        self.write_content(caller, path, content, options).await
+    }
+
+    /// Streams an opened content into a file of any zone.
+    pub(super) async fn write_content(
+        &self,
+        caller: &Caller,
+        path: String,
+        content: Content,
+        options: WriteOptions,
+    ) -> Result<Changed> {
         let body = Body::Streamed(content.body);
         self.in_one_zone(
             caller,

@@ -2,7 +2,7 @@
 //! zone of the tree repeats it with the path of the link's target.
 
 use nexus_api::{At, StatPath, ask};
-use nexus_dispatch::requests::{BeginUpload, ContinueUpload, WriteFile};
+use nexus_dispatch::requests::{BeginUpload, Body, ContinueUpload, WriteFile};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
 use nexus_fs::{LEADS_TO, LINKS_MAX, follow_link, leaves_root, link_loop};
 use nexus_kernel::{Error, Outcome, Result};
@@ -37,7 +37,10 @@ impl Router {
         if !caller.via.is_empty() || who.principal.placement().is_subzone() {
             return self.deliver(caller, request).await;
         }
-        if let Some(path) = request.get::<WriteFile>().map(|it| it.path.clone())
+        let streamed = request
+            .get::<WriteFile>()
+            .filter(|it| matches!(it.body, Body::Streamed(_)));
+        if let Some(path) = streamed.map(|it| it.path.clone())
             && let Some((point, _)) = self.mount_on(who, &path, true).await?
             && point.mount.is_subzone()
         {

@@ -8,7 +8,7 @@ use nexus_api::{
     UndoRemainder, UndoReport, WriteOptions, ZONE_MOUNT, ask,
 };
 use nexus_dispatch::Caller;
-use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile};
+use nexus_dispatch::requests::{OpenFile, ReadOptions};
 use nexus_fs::{At as When, normalize};
 use nexus_kernel::{Error, Kind, Outcome, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
@@ -183,16 +183,8 @@ impl Router {
                         },
                     )
                     .await?;
-                let (body, options) = (Body::Streamed(content.body), WriteOptions::default());
                 let changed = self
-                    .call(
-                        who,
-                        WriteFile {
-                            path,
-                            body,
-                            options,
-                        },
-                    )
+                    .write_content(caller, path, content, WriteOptions::default())
                     .await?;
                 Ok(Some(stray.commit(changed.revision)))
             }

@@ -8,9 +8,7 @@ use nexus_api::{
     TraceLineage, Version, WriteOptions,
 };
 use nexus_dispatch::Caller;
-use nexus_dispatch::requests::{
-    Body, Content, FileBytes, OpenFile, ReadFile, ReadOptions, WriteFile,
-};
+use nexus_dispatch::requests::{Content, FileBytes, OpenFile, ReadFile, ReadOptions};
 use nexus_fs::across_zones::MoveRecord;
 use nexus_fs::{READ_WHOLE_BYTES_MAX, VERSIONS_LIMIT_MAX};
 use nexus_kernel::{Error, Kind, Result};
@@ -196,16 +194,8 @@ impl Router {
             durability: rollback.durability,
             ..WriteOptions::default()
         };
-        let (path, body) = (rollback.path, Body::Streamed(content.body));
-        self.in_one_zone(
-            caller,
-            WriteFile {
-                path,
-                body,
-                options,
-            },
-        )
-        .await
+        self.write_content(caller, rollback.path, content, options)
+            .await
     }
 
     #[compile_once]
