@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nexus_api::path::parent;
+use nexus_api::path::{below, parent};
 use nexus_api::quoting::literal_glob;
 use nexus_fs::{At, FeedQuery, Session};
 use nexus_kernel::{Kind, Result, Revision, Timestamp};
@@ -11,7 +11,7 @@ use nexus_service_api::Action;
 use serde_json::{Value, json};
 
 use crate::context::{ZoneContext, read_entry};
-use crate::tree::Question;
+use crate::tree::{Point, Question};
 use crate::{workflows, yaml};
 
 #[compile_once]
@@ -40,12 +40,25 @@ impl ZoneContext {
             Question::Workflows => workflows::files_in(files, path).await?.into(),
             Question::Revision => files.revision().await?.0.into(),
             Question::Start(time) => start(self, time).await?.into(),
+            Question::HasSubzones => self.zone.mount_points().has_subzones().into(),
+            Question::Points(time) => json!(self.points_at(files, path, time).await?),
             Question::Cause(author) => json!(workflows::trace(self, author).await?),
             Question::Wake { follower, after } => {
                 let reached = self.promise_to_wake(files, path, follower, after).await?;
                 json!(reached.map(|revision| (&self.name, revision)))
             }
         })
+    }
+
+    async fn points_at(&self, files: &Session, path: &str, time: i64) -> Result<Vec<Point>> {
+        let at = At::Time(Timestamp(time.min(self.now())));
+        let (top, points) = files.mounts_below(path, at).await?;
+        let points = points.iter().map(|it| Point {
+            ino: it.ino.0,
+            path: below(&it.path, &top).unwrap_or_default().to_owned(),
+            is_subzone: self.zone.mount_points().is_subzone(it.ino.0),
+        });
+        Ok(points.collect())
     }
 
     /// A zone with mounts declines, because the caller may come to see them without any change in it.

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! mounts/ID/VIA       how far the subscriber has processed the feed of a mount
-//! mounts/ID/surveyed  the time from which a mount that has no such entry is read
+//! mounts/ID/surveyed  the time from which a mount that is new to the scope is read
 //! ```
 
 use std::collections::{HashMap, HashSet};
@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use nexus_api::path::is_within;
+use nexus_dispatch::ZoneClient;
 use nexus_dispatch::crossing::is_inaccessible;
 use nexus_fs::{At, Change, LogQuery, ProgressEdits, Record, Session};
 use nexus_kernel::{Durability, Result, Revision};
@@ -25,15 +26,17 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::context::{Owner, ZoneContext, encode, read_entry};
+use crate::context::{Owner, ZoneContext, decode, encode, read_entry};
 use crate::tree::{Question, out_of_reach, parsed};
 
 mod arrival;
+mod past;
 mod reading;
 mod scope;
 
 use reading::Place;
 pub(crate) use reading::Reading;
+use scope::id_of;
 pub(crate) use scope::{Mount, Scope, Survey, mounts_in};
 
 const SURVEYED: &str = "surveyed";
@@ -44,6 +47,8 @@ const ROUNDS_PER_SURVEY: u32 = 10;
 const CLOCK_SKEW: i64 = 2_000_000_000;
 /// How much older than its first appearance the time of a commit may be, in nanoseconds.
 const COMMIT_DELAY: i64 = 60_000_000_000;
+/// How often the time of a survey is stored, in nanoseconds. After a restart, the logs are searched from it.
+const STORED_EVERY: i64 = 600_000_000_000;
 const QUEUED_MAX: usize = 64;
 
 fn entry_of(id: &str, name: &str) -> String {
@@ -128,6 +133,7 @@ impl MountFeeds {
         let supervisor = Supervisor {
             of: Arc::clone(&following),
             readers: HashMap::new(),
+            drained: HashMap::new(),
             points: Vec::new(),
             surveyed: None,
             skipped: HashMap::new(),
@@ -168,26 +174,29 @@ struct Reader {
     has_arrived: bool,
     is_asleep: Arc<AtomicBool>,
     stop: CancellationToken,
-    /// If set, the mount left the scope after this time, and only its last changes are read.
-    left_since: Option<i64>,
+    /// Whether the mount has left the scope, so that only its changes so far are read.
+    is_draining: bool,
+    /// Whether it may have been in the scope again since then.
+    was_back: bool,
     task: AbortOnDropHandle<(Reading, Result<()>)>,
 }
 
 impl Reader {
-    fn start(mut reading: Reading, left_since: Option<i64>) -> Self {
+    fn start(mut reading: Reading, is_draining: bool) -> Self {
         let stop = CancellationToken::new();
         reading.is_asleep.store(false, Relaxed);
         Self {
             mount: reading.mount.clone(),
             // If it is followed again, it has come back.
-            has_arrived: left_since.is_some(),
+            has_arrived: is_draining,
             is_asleep: Arc::clone(&reading.is_asleep),
             stop: stop.clone(),
-            left_since,
+            is_draining,
+            was_back: false,
             task: AbortOnDropHandle::new(tokio::spawn(async move {
-                let result = match left_since {
-                    Some(since) => stop.run_until_cancelled(reading.drain(since)).await,
-                    None => stop.run_until_cancelled(reading.read()).await,
+                let result = match is_draining {
+                    true => stop.run_until_cancelled(reading.drain()).await,
+                    false => stop.run_until_cancelled(reading.read()).await,
                 };
                 (reading, result.unwrap_or(Ok(())))
             })),
@@ -208,6 +217,8 @@ impl Reader {
 struct Supervisor {
     of: Arc<Following>,
     readers: HashMap<String, Reader>,
+    /// The last places of the mounts that have left the scope. The stored ones may be behind.
+    drained: HashMap<String, Place>,
     /// The mount points of this zone that the scope reached in the last round.
     points: Vec<String>,
     surveyed: Option<i64>,
@@ -228,9 +239,12 @@ impl Supervisor {
             if let (None, Some(problem)) = (before, problem) {
                 tracing::warn!(problem, "cannot read the feed of a mount; retrying");
             }
-            match self.of.context.has_mounts() || !self.readers.is_empty() || has_failed {
-                true => tokio::time::sleep(ROUND).await,
-                false => self.of.context.zone.mount_points().until_any().await,
+            let context = &self.of.context;
+            if context.has_mounts() || !self.readers.is_empty() || has_failed {
+                tokio::time::sleep(ROUND).await;
+            } else {
+                context.zone.mount_points().until_any().await;
+                self.surveyed = self.surveyed.max(Some(context.now() - COMMIT_DELAY));
             }
         }
     }
@@ -248,7 +262,11 @@ impl Supervisor {
             points.extend(all.into_iter().map(|point| point.path));
             points.retain(|path| of.scope.reaches(path));
         }
-        if !points.is_empty() || !self.readers.is_empty() || !self.interrupted().await?.is_empty() {
+        if !points.is_empty()
+            || !self.readers.is_empty()
+            || context.zone.mount_points().has_subzones()
+            || !self.interrupted().await?.is_empty()
+        {
             let has_changed = of.may_have_changed.swap(false, Relaxed)
                 || points != self.points
                 || self.readers.values().any(Reader::is_outdated);
@@ -256,6 +274,7 @@ impl Supervisor {
                 return Ok(());
             }
             self.follow_all().await?;
+            self.store_survey(begun).await?;
         }
         (self.points, self.surveyed) = (points, Some(begun - CLOCK_SKEW));
         Ok(())
@@ -275,8 +294,8 @@ impl Supervisor {
         let survey = of.scope.survey_except(&tree, &asleep).await;
         let mut problem = survey.problem;
         if problem.is_none() {
-            self.drain_interrupted(&files, &survey.followed).await?;
-            problem = self.drain_others(&survey.followed).await.err();
+            let former = self.drain_former(&files, &survey.followed, &asleep).await;
+            problem = self.drain_others(&survey.followed).await.and(former).err();
         }
         for mount in &survey.followed {
             if let Err(why) = self.follow(&files, mount.clone(), &survey.followed).await {
@@ -297,81 +316,126 @@ impl Supervisor {
         problem.map_or(Ok(()), Err)
     }
 
+    async fn stored_survey(&self) -> Result<Option<i64>> {
+        read_entry(
+            &self.of.context.zone.journal(),
+            &entry_of(&self.of.id, SURVEYED),
+        )
+        .await
+    }
+
+    /// Queues the time of a complete survey behind the places of the mounts that it has found.
+    async fn store_survey(&self, begun: i64) -> Result<()> {
+        let complete = self.skipped.values().copied().fold(Some(begun), Ord::min);
+        let stored = self.stored_survey().await?.unwrap_or(0);
+        if let Some(time) = complete.filter(|time| *time > stored + STORED_EVERY) {
+            let mark = Mark {
+                entry: entry_of(&self.of.id, SURVEYED),
+                place: encode(&(time - COMMIT_DELAY)),
+            };
+            _ = self.of.events.try_send((mark, Vec::new()));
+        }
+        Ok(())
+    }
+
+    /// Returns the time of the last survey that entered all the zones that `via` leads through.
+    fn surveyed_along(&self, via: &[u64]) -> Option<i64> {
+        let skipped = (1..=via.len()).filter_map(|depth| self.skipped.get(&id_of(&via[..depth])));
+        skipped.copied().fold(self.surveyed, Ord::min)
+    }
+
     /// Until the first survey is complete, returns the mounts that were being read when the subscriber stopped.
-    async fn interrupted(&self) -> Result<Vec<(Mount, Place)>> {
+    async fn interrupted(&self) -> Result<Vec<Mount>> {
         let (context, mut found) = (&self.of.context, Vec::new());
         if self.surveyed.is_some() || !context.has_mounts() {
             return Ok(found);
         }
         let journal = context.zone.journal();
-        for (id, _) in journal.all(&entry_of(&self.of.id, "")).await? {
-            let Ok(via) = id.split('-').map(str::parse).collect() else {
-                continue;
-            };
-            let place: Option<Place> = read_entry(&journal, &entry_of(&self.of.id, &id)).await?;
-            found.extend(place.and_then(|it| {
-                Some((
-                    Mount {
-                        path: it.path.clone()?,
-                        via,
-                    },
-                    it,
-                ))
-            }));
+        for (id, place) in journal.all(&entry_of(&self.of.id, "")).await? {
+            if let Ok(via) = id.split('-').map(str::parse).collect() {
+                found.extend(
+                    decode::<Place>(&place)?
+                        .path
+                        .map(|path| Mount { path, via }),
+                );
+            }
         }
         Ok(found)
     }
 
-    /// Reads the last changes of the mounts that have left the scope while the subscriber was stopped.
-    async fn drain_interrupted(&mut self, files: &Session, followed: &[Mount]) -> Result<()> {
-        let all = self.interrupted().await?;
-        for (mount, place) in &all {
-            if self.readers.contains_key(&mount.id())
-                || followed.iter().any(|it| it.via == mount.via)
-            {
+    /// Reads the last changes of the mounts that have been in the scope without a reader.
+    async fn drain_former(
+        &mut self,
+        files: &Session,
+        followed: &[Mount],
+        asleep: &HashSet<String>,
+    ) -> Result<()> {
+        let (tree, begun) = (self.of.context.client(files)?, self.stored_survey().await?);
+        let mut all = [followed, &[Mount::own_zone()]].concat();
+        let mut zones = all.clone();
+        zones.retain(|it| !asleep.contains(&it.id()));
+        let (known, mut outcome) = (all.len(), Ok(()));
+        while let Some(zone) = zones.pop() {
+            let since = begun.max(self.surveyed_along(&zone.via)).unwrap_or(0);
+            match past::subzones_since(&tree, &self.of.scope, &zone, since).await {
+                Ok(mut found) => {
+                    found.retain(|it| !all.contains(it));
+                    zones.extend(found.iter().cloned());
+                    all.extend(found);
+                }
+                Err(why) if is_inaccessible(&why) => {}
+                Err(why) => outcome = Err(why.with("mount", &zone.path)),
+            }
+        }
+        let mut former = self.interrupted().await?;
+        former.extend(all.drain(known..));
+        former.retain(|mount| followed.iter().all(|it| it.via != mount.via));
+        let all = [followed, &former].concat();
+        for mount in former {
+            let id = mount.id();
+            if let Some(reader) = self.readers.get_mut(&id) {
+                reader.was_back = true;
                 continue;
             }
-            let mut above = vec![Mount::own_zone()];
-            above.extend(all.iter().map(|it| it.0.clone()));
-            above.retain(|it| it != mount && mount.via.starts_with(&it.via));
-            let reading = Reading {
-                of: Arc::clone(&self.of),
-                above,
-                is_asleep: Arc::default(),
-                mount: mount.clone(),
-                files: files.clone(),
-                place: place.clone(),
-            };
-            self.readers
-                .insert(mount.id(), Reader::start(reading, Some(0)));
+            match self.first_place(&tree, &mount).await {
+                Ok(place) => {
+                    let reading = Reading::new(&self.of, files, mount, &all, place);
+                    self.readers.insert(id, Reader::start(reading, true));
+                }
+                Err(why) if is_inaccessible(&why) => {}
+                Err(why) => outcome = Err(why.with("mount", &mount.path)),
+            }
         }
-        Ok(())
+        outcome
     }
 
-    /// Lets the readers of the mounts that are no longer followed catch up, and then forgets them.
+    /// Lets the readers of the mounts that are no longer followed catch up, and then ends them.
     async fn drain_others(&mut self, followed: &[Mount]) -> Result<()> {
         let followed: HashSet<_> = followed.iter().map(Mount::id).collect();
         let gone = Vec::from_iter(self.readers.extract_if(|id, reader| {
-            !followed.contains(id) && (reader.left_since.is_none() || reader.task.is_finished())
+            !followed.contains(id) && (!reader.is_draining || reader.task.is_finished())
         }));
         let (mut edits, mut outcome) = (ProgressEdits::default(), Ok(()));
         for (id, reader) in gone {
-            let (reading, since) = match (reader.left_since, reader.end().await) {
-                (None, Some((reading, _))) => {
-                    (reading, self.surveyed.map_or(0, |it| it - COMMIT_DELAY))
+            let has_more = !reader.is_draining || reader.was_back;
+            let Some((mut reading, result)) = reader.end().await else {
+                continue;
+            };
+            match result {
+                _ if has_more => {}
+                Err(why) if !is_inaccessible(&why) => {
+                    outcome = Err(why.with("mount", &reading.mount.path))
                 }
-                (Some(since), Some((reading, Err(why)))) if !is_inaccessible(&why) => {
-                    outcome = Err(why.with("mount", &reading.mount.path));
-                    (reading, since)
-                }
-                // After a restart, the events that are still queued must be read again.
-                (_, Some((reading, Ok(())))) if !reading.is_stored().await => continue,
                 _ => {
-                    edits.remove(&entry_of(&self.of.id, &id));
+                    // A mount that is closed to the owner could not be drained.
+                    if reading.place.path.take().is_some() {
+                        edits.remove(&entry_of(&self.of.id, &id));
+                    }
+                    self.drained.insert(id, reading.place);
                     continue;
                 }
-            };
-            self.readers.insert(id, Reader::start(reading, Some(since)));
+            }
+            self.readers.insert(id, Reader::start(reading, true));
         }
         commit(&self.of.context, edits).await.and(outcome)
     }
@@ -385,15 +449,7 @@ impl Supervisor {
             // A place that was still queued at the mount's removal may have been stored after it.
             None => self.surveyed.is_some(),
         };
-        let (mut above, mut surveyed) = (vec![Mount::own_zone()], self.surveyed);
-        for other in all {
-            if *other != mount && mount.via.starts_with(&other.via) {
-                surveyed = surveyed.min(*self.skipped.get(&other.id()).unwrap_or(&surveyed));
-                above.push(other.clone());
-            }
-        }
-        let journal = self.of.context.zone.journal();
-        let begun: Option<i64> = read_entry(&journal, &entry_of(&self.of.id, SURVEYED)).await?;
+        let (tree, begun) = (self.of.context.client(files)?, self.stored_survey().await?);
         let ended = match self.readers.remove(&id) {
             Some(reader) => reader.end().await,
             None => None,
@@ -401,41 +457,34 @@ impl Supervisor {
         // The stored place is behind the events that are still queued.
         let (mut place, result) = match ended {
             Some((reading, result)) => (reading.place, result),
-            None => (
-                self.stored_place(files, &mount, begun.max(surveyed))
-                    .await?,
-                Ok(()),
-            ),
+            None => (self.first_place(&tree, &mount).await?, Ok(())),
         };
         if has_arrived || place.path.as_ref() != Some(&mount.path) {
+            let surveyed = self.surveyed_along(mount.via_parent());
             let since = begun.max(surveyed.map(|time| time - COMMIT_DELAY));
             place.arrival.look_since.get_or_insert(since.unwrap_or(0));
         }
-        let reading = Reading {
-            of: Arc::clone(&self.of),
-            above,
-            is_asleep: Arc::default(),
-            mount,
-            files: files.clone(),
-            place,
-        };
-        self.readers.insert(id, Reader::start(reading, None));
+        let reading = Reading::new(&self.of, files, mount, all, place);
+        self.readers.insert(id, Reader::start(reading, false));
         result
     }
 
-    async fn stored_place(
-        &self,
-        files: &Session,
-        mount: &Mount,
-        since: Option<i64>,
-    ) -> Result<Place> {
-        let (context, id) = (&self.of.context, &self.of.id);
-        let (journal, entry) = (context.zone.journal(), entry_of(id, &mount.id()));
-        if let Some(place) = read_entry(&journal, &entry).await? {
+    /// Returns where a new reader starts. It passes over the time in which the mount was not in the scope.
+    async fn first_place(&self, tree: &ZoneClient, mount: &Mount) -> Result<Place> {
+        let (context, entry) = (&self.of.context, entry_of(&self.of.id, &mount.id()));
+        let stored = read_entry(&context.zone.journal(), &entry).await?;
+        let since = self
+            .stored_survey()
+            .await?
+            .max(self.surveyed_along(mount.via_parent()));
+        let start = || mount.ask(tree, Question::Start(since));
+        if let Some(mut place) = self.drained.get(&mount.id()).cloned().or(stored) {
+            if place.path.is_none() && since.is_some() {
+                place.skip_to(parsed(start().await?)?);
+            }
             return Ok(place);
         }
-        let start = Question::Start(since);
-        let place = Place::after(parsed(context.ask(files, &mount.path, start).await?)?);
+        let place = Place::after(parsed(start().await?)?);
         let mut edits = ProgressEdits::default();
         edits.put(&entry, encode(&place));
         commit(context, edits).await.map(|()| place)

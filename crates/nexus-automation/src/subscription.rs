@@ -130,7 +130,7 @@ impl Subscriber for Selection {
             // Each zone counts its own revisions.
             let id = event["id"].as_str().unwrap_or_default();
             event["id"] = format!("{id}-{}", reading.mount.id()).into();
-            event["data"]["mount"] = reading.mount.path.as_str().into();
+            event["data"]["mount"] = reading.top.as_str().into();
             reading.emit(record, change, None, vec![event]).await?;
         }
         Ok(())

@@ -34,6 +34,10 @@ pub(crate) enum Question {
     /// The revision after which the changes since a time begin. Without a time, these are the changes
     /// since the split that made the zone, if one did.
     Start(Option<i64>),
+    /// Whether the zone has subzones, including removed ones.
+    HasSubzones,
+    /// The [`Point`]s that were below the directory at a time.
+    Points(i64),
     /// What led to the changes of an author, if it is a workflow of the zone.
     Cause(Author),
     /// Asks to wake the zone `follower` at the next change. If there was none after the revision, the
@@ -42,6 +46,14 @@ pub(crate) enum Question {
         follower: String,
         after: u64,
     },
+}
+
+/// A mount point, with its path relative to the directory that was asked about.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Point {
+    pub ino: u64,
+    pub path: String,
+    pub is_subzone: bool,
 }
 
 /// Who made a change.
@@ -109,7 +121,10 @@ impl ZoneContext {
         at: At,
         question: Question,
     ) -> Result<Value> {
-        if !self.is_mounted(files, path).await? {
+        let was_mounted = matches!(at, At::Time(_))
+            && self.has_mounts()
+            && files.mount_on(path, at.clone(), true).await?.is_some();
+        if !was_mounted && !self.is_mounted(files, path).await? {
             return self.answer(files, path, at, question).await;
         }
         let request = Inspect {
@@ -129,12 +144,25 @@ impl ZoneContext {
     }
 
     pub(crate) async fn may_read_past(&self, files: &Session, path: &str, at: At) -> Result<bool> {
-        match self.ask_at(files, path, at, Question::MayReadPast).await {
-            Err(why) if is_inaccessible(&why) => Ok(false),
-            // An administrator can examine the records while the zone is down.
-            Err(why) => administers(files).await.then_some(true).ok_or(why),
-            Ok(may) => parsed(may),
-        }
+        let answer = self.ask_at(files, path, at, Question::MayReadPast).await;
+        may_read(files, answer).await
+    }
+
+    /// Does the same for a path of the zone behind the mount points `via`, wherever they are now.
+    pub(crate) async fn may_read_past_via(
+        &self,
+        files: &Session,
+        via: Vec<u64>,
+        path: String,
+        at: At,
+    ) -> Result<bool> {
+        let request = Inspect {
+            path,
+            at: at.to_string().into(),
+            question: json!(Question::MayReadPast),
+        };
+        let answer = promptly(self.client(files)?.via(via).call(request)).await;
+        may_read(files, answer.map(|it| it.0)).await
     }
 
     /// Returns whether fewer users may access `path` than `top`.
@@ -157,6 +185,18 @@ impl ZoneContext {
         }
         Ok(false)
     }
+}
+
+async fn may_read(files: &Session, answer: Result<Value>) -> Result<bool> {
+    let why = match answer {
+        Ok(may) => return parsed(may),
+        Err(why) => why,
+    };
+    // An administrator can examine the records while the zone is down or unmounted.
+    if why.kind() != Kind::PermissionDenied && administers(files).await {
+        return Ok(true);
+    }
+    is_inaccessible(&why).then_some(false).ok_or(why)
 }
 
 pub(crate) fn out_of_reach(path: &str) -> Error {

@@ -5,7 +5,7 @@
 //! so that commits can protect them. An unregistered one, such as one that an undo brought back, is
 //! only an empty directory that accepts no entries.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -45,6 +45,8 @@ pub trait MountedFiles: Send + Sync {
 pub struct MountPoints {
     inodes: RwLock<BTreeSet<u64>>,
     subzones: RwLock<BTreeSet<u64>>,
+    /// For each mount point that a split made, the directory that it replaced.
+    replaced: RwLock<BTreeMap<u64, u64>>,
     files: OnceLock<Box<dyn MountedFiles>>,
     inserted: Notify,
     was_removed: AtomicBool,
@@ -73,6 +75,23 @@ impl MountPoints {
     pub fn remove(&self, ino: u64) {
         self.inodes.write().remove(&ino);
         self.subzones.write().remove(&ino);
+        self.replaced.write().remove(&ino);
+    }
+
+    /// Registers the directory that a split replaced with a mount point.
+    pub fn insert_split(&self, directory: u64, point: u64) {
+        self.replaced.write().insert(point, directory);
+    }
+
+    /// Returns the directories that became zones of any kind, each with its mount point.
+    pub fn splits(&self) -> Vec<(u64, u64)> {
+        let replaced = self.replaced.read();
+        replaced.iter().map(|(point, top)| (*top, *point)).collect()
+    }
+
+    /// Returns whether the zone has subzones. Removed ones count.
+    pub fn has_subzones(&self) -> bool {
+        !self.subzones.read().is_empty()
     }
 
     /// Registers the mount point of a subzone, which is removed like a directory.

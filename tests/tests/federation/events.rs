@@ -78,8 +78,17 @@ fn a_webhook_gets_each_visible_change_of_its_subzones_once() {
     let node = home.start();
     super::all(&node.cli(), "write /co/eng/ml/last x; rm -r /co/eng");
     node.kill();
-    let _node = start();
-    assert!(subjects.any(|it| it == "/co/eng/ml/last"));
+    let node = start();
+    super::all(
+        &node.cli(),
+        "mv /co/in /co/ops; write /co/ops/z/renamed x; rm -r /co/ops; \
+         mkdir /co/new; zones split /co/new; write /co/new/brief x; mv /co/new /away",
+    );
+    let mut missing = vec!["/co/eng/ml/last", "/co/ops/z/renamed", "/co/new/brief"];
+    while !missing.is_empty() {
+        let subject = subjects.next().unwrap();
+        missing.retain(|it| subject != *it);
+    }
 }
 
 #[test]
@@ -112,6 +121,11 @@ fn a_directory_that_arrives_triggers_for_the_files_of_its_subzones() {
         (
             "write /in/d/7 x; mv /in/d /away; write /away/8 x",
             "/in/d/7",
+        ),
+        (
+            "mkdir -p /in/e/f /in/g; zones split /in/e; zones split /in/e/f; write /in/e/f/1 x; rm -r /in/e; \
+             zones split /in/g; write /in/g/2 x",
+            "/in/e/f/1 /in/g/2",
         ),
     ] {
         super::all(&admin, script);

@@ -4,7 +4,7 @@
 use nexus_api::path::is_within;
 use nexus_api::{ReadLog, ask};
 use nexus_dispatch::ZoneClient;
-use nexus_fs::ChangeKind::{DirCreate, DirDelete, DirRename, DirRestore};
+use nexus_fs::ChangeKind::{DirCreate, DirRename, DirRestore};
 use nexus_fs::{At, Change, ChangeKind, Record};
 use nexus_kernel::{Kind, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::scope::{Mount, rebase};
 
-const KINDS: [ChangeKind; 4] = [DirCreate, DirDelete, DirRename, DirRestore];
+const KINDS: [ChangeKind; 3] = [DirCreate, DirRename, DirRestore];
 
 /// What a subscriber knows of the last arrival of a mount.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -26,15 +26,14 @@ pub(super) struct Arrival {
     pub cursor: Option<String>,
 }
 
-/// Returns the last commit after a time in which `select` finds a change for the mount's path, and that
-/// change. `above` are the zones on the way to the mount.
+/// Returns the last commit after a time that brought a mount to its path, and the change that did.
+/// `above` are the zones on the way to the mount.
 #[compile_once]
 pub(super) async fn find(
     tree: &ZoneClient,
     above: &[Mount],
     mount: &Mount,
     mut since: i64,
-    select: fn(&Record, &str) -> Option<Change>,
 ) -> Result<Option<(Record, Change)>> {
     let mut last = None;
     'zones: for zone in above.iter().rev() {
@@ -60,7 +59,7 @@ pub(super) async fn find(
                 }
                 let mut record = Record::try_from(record)?;
                 rebase(&mut record, &zone.path);
-                if let Some(change) = select(&record, &mount.path) {
+                if let Some(change) = coming(&record, &mount.path) {
                     (since, last) = (record.time.0, Some((record, change)));
                     continue 'zones;
                 }
@@ -74,18 +73,9 @@ pub(super) async fn find(
     Ok(last)
 }
 
-/// Selects the change that took a mount from its path.
-pub(super) fn leaving(record: &Record, path: &str) -> Option<Change> {
-    let leaves = |it: &&Change| match (it.kind, &it.old_path) {
-        (DirRename, Some(old)) => is_within(path, old),
-        (kind, _) => kind == DirDelete && is_within(path, &it.path),
-    };
-    record.changes.iter().find(leaves).cloned()
-}
-
 /// Selects the change that brought a mount to its path, as if it had been made to the mount point alone.
-pub(super) fn coming(record: &Record, path: &str) -> Option<Change> {
-    let mut changes = record.changes.iter().filter(|it| it.kind != DirDelete);
+fn coming(record: &Record, path: &str) -> Option<Change> {
+    let mut changes = record.changes.iter();
     let change = changes.rfind(|it| KINDS.contains(&it.kind) && is_within(path, &it.path))?;
     let rest = &path[change.path.len()..];
     Some(Change {

@@ -4,18 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use nexus_api::{At, ReadLog, ask};
+use nexus_api::{ReadLog, ask};
 use nexus_dispatch::ZoneClient;
-use nexus_dispatch::crossing::promptly;
-use nexus_dispatch::requests::{Feed, Inspect, Watch, WatchStart};
-use nexus_fs::{Change, ChangeKind, FeedPosition, Record, Session};
+use nexus_dispatch::requests::{Feed, Watch, WatchStart};
+use nexus_fs::{At, Change, ChangeKind, FeedPosition, Record, Session};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::broadcast::Receiver;
 
 use super::arrival::{self, Arrival};
+use super::past::mounts_at;
 use super::scope::rebase;
 use super::{CLOCK_SKEW, Following, Mark, Mount, entry_of, mounts_in};
 use crate::context::{ZoneContext, encode};
@@ -35,7 +35,7 @@ pub(crate) struct Place {
     after: Position,
     /// The cursor in the directory that the change at `after` brought, unless all of it has been read.
     pub cursor: Option<String>,
-    /// The path at which the subscriber knows the mount.
+    /// The path at which the subscriber knows the mount, unless the mount is new or has left the scope.
     pub(super) path: Option<String>,
     pub(super) arrival: Arrival,
 }
@@ -47,6 +47,13 @@ impl Place {
             ..Self::default()
         }
     }
+
+    /// Passes over the commits up to a revision.
+    pub(super) fn skip_to(&mut self, revision: u64) {
+        if self.after.revision().0 <= revision {
+            (self.after, self.cursor) = (Position::after(revision), None);
+        }
+    }
 }
 
 #[derive(nexus_macros::SendSync)]
@@ -56,6 +63,8 @@ pub(crate) struct Reading {
     pub(super) above: Vec<Mount>,
     pub(super) is_asleep: Arc<AtomicBool>,
     pub mount: Mount,
+    /// The path that the mount had at the commit that is being read.
+    pub top: String,
     /// The owner's `Session`, in the owner's zone.
     pub files: Session,
     pub place: Place,
@@ -63,6 +72,31 @@ pub(crate) struct Reading {
 
 #[compile_once]
 impl Reading {
+    /// `all` includes the mounts on the way to this one.
+    pub(super) fn new(
+        of: &Arc<Following>,
+        files: &Session,
+        mount: Mount,
+        all: &[Mount],
+        place: Place,
+    ) -> Self {
+        let above = all
+            .iter()
+            .filter(|it| it.via != mount.via && mount.via.starts_with(&it.via));
+        Self {
+            of: Arc::clone(of),
+            above: [Mount::own_zone()]
+                .into_iter()
+                .chain(above.cloned())
+                .collect(),
+            is_asleep: Arc::default(),
+            top: mount.path.clone(),
+            mount,
+            files: files.clone(),
+            place,
+        }
+    }
+
     pub(crate) fn context(&self) -> &ZoneContext {
         &self.of.context
     }
@@ -75,12 +109,8 @@ impl Reading {
 
     /// Asks the mounted zone, wherever its mount point is now.
     pub(crate) async fn ask(&self, question: Question) -> Result<Value> {
-        let request = Inspect {
-            path: "/".to_owned(),
-            at: At::latest(),
-            question: json!(question),
-        };
-        Ok(promptly(self.zone()?.call(request)).await?.0)
+        let tree = self.context().client(&self.files)?;
+        self.mount.ask(&tree, question).await
     }
 
     /// See [`MountFeeds::note_arrival`](super::MountFeeds::note_arrival).
@@ -110,18 +140,6 @@ impl Reading {
             ..self.place.clone()
         };
         self.advance(place, events).await
-    }
-
-    /// Returns whether the subscriber is known to have processed all that was passed on.
-    pub(super) async fn is_stored(&self) -> bool {
-        let (journal, entry) = (
-            self.context().zone.journal(),
-            entry_of(&self.of.id, &self.mount.id()),
-        );
-        journal
-            .get(&entry)
-            .await
-            .is_ok_and(|it| it == Some(encode(&self.place)))
     }
 
     async fn skip_to(&mut self, revision: u64) -> Result<()> {
@@ -175,34 +193,28 @@ impl Reading {
         }
     }
 
-    /// Reads the changes up to the move or the removal, after `since`, that took the mount from its path.
-    pub(super) async fn drain(&mut self, since: i64) -> Result<()> {
+    /// Reads the changes so far of a mount that has left the scope.
+    pub(super) async fn drain(&mut self) -> Result<()> {
         self.pass_on_arrival().await?;
-        let (of, tree) = (Arc::clone(&self.of), self.context().client(&self.files)?);
-        let since = since.max(self.place.arrival.time);
-        let left = arrival::find(&tree, &self.above, &self.mount, since, arrival::leaving);
-        let Some((left, _)) = left.await? else {
-            return Ok(());
-        };
+        // With a path, the mount is drained again after a restart.
+        self.place.path = Some(self.mount.path.clone());
+        self.advance(self.place.clone(), Vec::new()).await?;
         let after = FeedPosition::from(self.place.after).whole_until();
+        let end = parsed(self.ask(Question::Revision).await?)?;
         let mut request = ask!(ReadLog {
-            since: Some(nexus_fs::At::Revision(after).to_string().into()),
+            since: Some(At::Revision(after).to_string().into()),
+            until: Some(At::Revision(Revision(end)).to_string().into()),
             in_parts: true,
         });
         loop {
             let page = self.zone()?.call(request.clone()).await?;
             for record in page.records {
-                let mut record = Record::try_from(record)?;
-                if record.time.0 > left.time.0 {
-                    return Ok(());
-                }
-                if self.rewrite(&mut record) && !is_split(&record) {
-                    of.subscriber.read(self, &record).await?;
-                }
+                self.pass_on(Record::try_from(record)?, true).await?;
             }
             request.cursor = page.next;
             if request.cursor.is_none() {
-                return Ok(());
+                self.place.path = None;
+                return self.skip_to(end).await;
             }
         }
     }
@@ -232,10 +244,8 @@ impl Reading {
             let batch = feed.next_within(IDLE).await?;
             let after = feed.position().whole_until().0;
             if let Some(batch) = batch {
-                for mut record in batch.into_records() {
-                    if self.rewrite(&mut record) && !is_split(&record) {
-                        of.subscriber.read(self, &record).await?;
-                    }
+                for record in batch.into_records() {
+                    self.pass_on(record, false).await?;
                 }
             } else if let Some(waking) = of.context.means.waking.get() {
                 let (calls, follower) = (waking.calls.subscribe(), of.context.name.clone());
@@ -260,7 +270,7 @@ impl Reading {
             return Ok(());
         };
         let (tree, mut place) = (self.context().client(&self.files)?, self.place.clone());
-        let found = arrival::find(&tree, &self.above, &self.mount, since, arrival::coming).await?;
+        let found = arrival::find(&tree, &self.above, &self.mount, since).await?;
         if let Some((record, change)) = found {
             let skew = if change.kind == ChangeKind::DirCreate {
                 CLOCK_SKEW
@@ -285,21 +295,42 @@ impl Reading {
         self.advance(place, Vec::new()).await
     }
 
-    /// Gives a commit the paths that it had in the owner's zone. Returns whether it had any.
-    fn rewrite(&self, record: &mut Record) -> bool {
+    /// Passes on a commit with the paths that it had in the owner's zone, if it had any.
+    async fn pass_on(&mut self, mut record: Record, has_left: bool) -> Result<()> {
+        let of = Arc::clone(&self.of);
         let mut kinds = record.changes.iter().map(|change| change.kind);
         if kinds.any(|kind| kind == ChangeKind::DirCreate || kind.is_of_a_tree()) {
-            self.of.may_have_changed.store(true, Relaxed);
+            of.may_have_changed.store(true, Relaxed);
         }
-        let top = self.path_at(record);
-        top.inspect(|top| rebase(record, top)).is_some()
+        if !is_split(&record)
+            && let Some(top) = self.path_at(record.time.0, has_left).await?
+        {
+            rebase(&mut record, &top);
+            self.top = top;
+            of.subscriber.read(self, &record).await?;
+        }
+        Ok(())
     }
 
-    /// Returns the path that the mount had when its zone made a commit.
-    pub(crate) fn path_at(&self, record: &Record) -> Option<&str> {
-        match record.time.0 > self.place.arrival.time {
+    /// Returns the path that the mount had at a time, unless it was a border that the scope did not cross.
+    async fn path_at(&self, time: i64, has_left: bool) -> Result<Option<String>> {
+        let assumed = match time > self.place.arrival.time {
+            true if !has_left => return Ok(Some(self.mount.path.clone())),
             true => Some(&self.mount.path),
-            false => self.place.arrival.from.as_deref(),
+            false => self.place.arrival.from.as_ref(),
+        };
+        let (tree, mut zone) = (self.context().client(&self.files)?, Mount::own_zone());
+        while zone.via != self.mount.via {
+            let mut inside = mounts_at(&tree, &zone, time).await?.into_iter();
+            match inside.find(|(it, _)| self.mount.via.starts_with(&it.via)) {
+                Some((next, is_subzone)) if is_subzone || self.of.scope.crosses(&next.path) => {
+                    zone = next
+                }
+                Some(_) => return Ok(None),
+                // The clocks of the zones differ, or that state cannot be read.
+                None => return Ok(assumed.cloned()),
+            }
         }
+        Ok(Some(zone.path))
     }
 }

@@ -6,15 +6,18 @@ use futures::FutureExt;
 use futures::future::join_all;
 use nexus_api::path::{is_within, join};
 use nexus_api::quoting::literal_glob;
-use nexus_api::{ListMounts, MountFilter, ZoneMount, ask};
+use nexus_api::{At, ListMounts, MountFilter, ZoneMount, ask};
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::crossing::{is_inaccessible, promptly};
+use nexus_dispatch::requests::Inspect;
 use nexus_fs::{Change, PathPattern, Record, Session};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::guest::PEER;
+use serde_json::{Value, json};
 
 use crate::context::ZoneContext;
+use crate::tree::{Question, out_of_reach};
 
 /// The paths that a webhook, an exporter or a workflow watches.
 #[derive(Clone)]
@@ -24,7 +27,7 @@ pub(crate) struct Scope {
     borders: Option<Vec<String>>,
 }
 
-#[derive(Clone, PartialEq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Mount {
     pub path: String,
     /// The inodes of the mount points that lead to it, which a move does not change.
@@ -56,14 +59,39 @@ impl Mount {
     }
 
     pub(crate) fn id(&self) -> String {
-        let inodes: Vec<_> = self.via.iter().map(u64::to_string).collect();
-        inodes.join("-")
+        id_of(&self.via)
+    }
+
+    /// Returns the `via` of the zone that has the mount point.
+    pub(super) fn via_parent(&self) -> &[u64] {
+        &self.via[..self.via.len().saturating_sub(1)]
+    }
+
+    /// Asks the mounted zone, wherever its mount point is now.
+    #[compile_once]
+    pub(super) async fn ask(&self, tree: &ZoneClient, question: Question) -> Result<Value> {
+        let request = Inspect {
+            path: "/".to_owned(),
+            at: At::latest(),
+            question: json!(question),
+        };
+        match promptly(tree.clone().via(self.via.clone()).call(request)).await {
+            Err(why) if why.kind() == Kind::Unsupported => {
+                Err(out_of_reach(&self.path).because(why))
+            }
+            answer => Ok(answer?.0),
+        }
     }
 
     /// Converts a path in the mounted directory to the caller's.
     pub(crate) fn outer(&self, path: &str) -> String {
         outer(&self.path, path)
     }
+}
+
+pub(super) fn id_of(via: &[u64]) -> String {
+    let inodes: Vec<_> = via.iter().map(u64::to_string).collect();
+    inodes.join("-")
 }
 
 fn outer(top: &str, path: &str) -> String {
@@ -147,6 +175,12 @@ impl Scope {
             .any(|glob| glob.may_match_below(directory))
     }
 
+    /// Returns whether a border at this path is crossed.
+    pub(super) fn crosses(&self, border: &str) -> bool {
+        let allowed = self.borders.as_ref();
+        self.starts_in(border) && allowed.is_none_or(|all| all.iter().any(|it| it == border))
+    }
+
     fn starts_in(&self, directory: &str) -> bool {
         self.patterns
             .iter()
@@ -199,7 +233,7 @@ impl Scope {
             }
             if !is_subzone && !is_named {
                 survey.borders.push(path);
-            } else if is_named && self.borders.as_ref().is_some_and(|it| !it.contains(&path)) {
+            } else if is_named && !self.crosses(&path) {
                 survey.withheld = Some(path);
             } else if mount.source.starts_with(PEER) {
                 survey.peer = Some(path);

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use nexus_api::path::{below, join};
 use nexus_api::{DeliveryAttempt, DeliveryPage, DeliveryState};
 use nexus_fs::{At, ProgressEdits, ProgressRecords, Session};
 use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
@@ -334,8 +335,21 @@ pub(super) async fn is_readable(
     let data = &event["data"];
     let at = At::Revision(Revision(data["revision"].as_u64().unwrap_or_default()));
     let paths = [&data["path"], &data["old_path"]];
+    // The id of a mounted zone's event ends with the way to that zone.
+    let via = event["id"].as_str().unwrap_or_default().split('-').skip(2);
+    let via: Vec<u64> = via.filter_map(|ino| ino.parse().ok()).collect();
     for path in paths.into_iter().filter_map(Value::as_str) {
-        if path.starts_with('/') && !context.may_read_past(files, path, at.clone()).await? {
+        let may_read = match data["mount"].as_str().and_then(|top| below(path, top)) {
+            Some(rest) => {
+                context
+                    .may_read_past_via(files, via.clone(), join("/", rest), at.clone())
+                    .await?
+            }
+            None => {
+                !path.starts_with('/') || context.may_read_past(files, path, at.clone()).await?
+            }
+        };
+        if !may_read {
             return Ok(false);
         }
     }

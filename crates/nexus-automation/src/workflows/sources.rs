@@ -61,10 +61,12 @@ fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
     };
     if let Some(revision) = run.event["revision"].as_u64() {
         let gathered = run.event["paths"].as_array().into_iter().flatten();
-        // The revision belongs to one zone, and a burst may have paths of several.
-        let at = match run.event["mount"].is_string() && run.event["count"].as_u64() > Some(1) {
-            true => At::Time(Timestamp(run.queued)),
-            false => At::Revision(Revision(revision)),
+        // The revision belongs to one zone, which may have moved, and a burst may have paths of several.
+        let time = run.event["time"].as_str().and_then(|it| it.parse().ok());
+        let at = match time.filter(|_| run.event["count"].as_u64() <= Some(1)) {
+            _ if !run.event["mount"].is_string() => At::Revision(Revision(revision)),
+            Some(time) => time,
+            None => At::Time(Timestamp(run.queued)),
         };
         for path in gathered.chain([&run.event["path"], &run.event["old_path"]]) {
             add(path.as_str(), &at);

@@ -101,9 +101,7 @@ impl Subscriber for Enabled {
                 {
                     continue;
                 }
-                let rest = reading
-                    .path_at(record)
-                    .and_then(|top| below(&tree.path, top));
+                let rest = below(&tree.path, &reading.top);
                 let inside = join("/", rest.unwrap_or_default());
                 while !reading.has_passed(record, change) {
                     let (at, cursor) = ((&*inside, record.revision), reading.place.cursor.clone());
@@ -161,7 +159,7 @@ async fn events_of(
     let causes = causes::seen_by(context, &files, causes).await;
     for change in changes {
         let mut event = workflow.event_of(context, &files, record, change).await?;
-        event["mount"] = json!(reading.mount.path);
+        event["mount"] = json!(reading.top);
         events.push(json!([event, causes]));
     }
     Ok(events)
