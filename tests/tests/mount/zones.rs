@@ -255,6 +255,9 @@ fn renames_between_subzones_are_like_those_on_a_disk() {
     // A directory that would be copied and removed is refused too.
     sh(&own, "mv linked twice used");
     assert_eq!(rename("used"), Errno::BUSY.raw_os_error());
-    drop((locked, open));
+    let in_subzone = fs::File::create(own.join("a/b/open")).unwrap();
+    refused(&cli, "mv /a /c/f", "/a/b/open");
+    assert_eq!(rename("a"), Errno::BUSY.raw_os_error());
+    drop((locked, open, in_subzone));
     assert!(node.stop().success());
 }

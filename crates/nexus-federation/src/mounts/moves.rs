@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 
 use nexus_api::ZONE_MOUNT;
-use nexus_fs::At;
+use nexus_api::path::join;
 use nexus_fs::across_zones::{MoveRecord, Stay};
+use nexus_fs::{At, Ino};
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -121,7 +122,7 @@ impl Site {
                 }
                 files.check_may_leave(inos[0]).await.map(encode)
             }
-            MoveCall::FindInUse(top, id) => files.find_in_use(top, id.as_deref()).await.map(encode),
+            MoveCall::FindInUse(top, id) => self.find_in_use(top, id).await.map(encode),
             MoveCall::HasBarriers(path) => self.has_barriers(&path).await.map(encode),
             MoveCall::Reserve(count) => {
                 let mut inos = Vec::new();
@@ -174,17 +175,40 @@ impl Site {
         }
     }
 
+    /// Returns the subzones at or below an inode, each with the path of its mount point.
+    #[compile_once]
+    async fn subzones_in(&self, top: u64) -> Result<Vec<(String, String)>> {
+        let mut found = Vec::new();
+        for mount in self.state.subzones() {
+            let way = self.state.zone.places().way_to(mount.ino).await?;
+            let path = way.filter(|it| it.1.contains(&top)).map(|it| it.0);
+            found.extend(mount.label().zip(path));
+        }
+        Ok(found)
+    }
+
+    /// Looks into subzones too, because a client moves those by copying and removing their files.
+    #[compile_once]
+    async fn find_in_use(&self, top: u64, mover: Option<String>) -> Result<Option<String>> {
+        for (zone, point) in self.subzones_in(top).await? {
+            let call = Call::Move(MoveCall::FindInUse(Ino::ROOT.0, mover.clone()));
+            if let Some(inside) = self.call::<Option<String>>(&zone, call).await? {
+                let mut path = join(&point, inside.trim_start_matches('/'));
+                rebase(&mut path, &self.state.mounted_directory(top).await?, "/");
+                return Ok(Some(path));
+            }
+        }
+        let files = self.state.files(&Context::system());
+        files.find_in_use(top, mover.as_deref()).await
+    }
+
     #[compile_once]
     async fn has_barriers(&self, path: &str) -> Result<bool> {
         let (state, files) = (&self.state, self.state.files(&Context::system()));
         let top = files.lstat(path, At::Latest).await?.ino.0;
-        for mount in state.subzones() {
-            let way = state.zone.places().way_to(mount.ino).await?;
+        for (zone, _) in self.subzones_in(top).await? {
             let call = Call::Move(MoveCall::HasBarriers("/".to_owned()));
-            if way.is_some_and(|(_, way)| way.contains(&top))
-                && let Some(zone) = mount.label()
-                && self.call::<bool>(&zone, call).await?
-            {
+            if self.call::<bool>(&zone, call).await? {
                 return Ok(true);
             }
         }

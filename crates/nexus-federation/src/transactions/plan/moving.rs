@@ -121,7 +121,7 @@ impl Router {
             Some(Kind::Unsupported | Kind::LimitExceeded) => None,
             Some(_) => return Ok(()),
         };
-        let Some(stat) = top.stat.as_ref().filter(|it| !it.mount) else {
+        let Some(stat) = &top.stat else {
             return Ok(());
         };
         self.await_unused(who, (&old.zone, stat.ino), &top.from, mover)
