@@ -20,6 +20,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="NexusNoActiveNode", cluster="a"}', value: 1}
 
+  - name: a lasting problem alerts, but a brief one does not
+    interval: 1m
+    input_series:
+      - {series: 'nexus_health_problems{cluster="a", instance="a1"}', values: 1x15}
+      - {series: 'nexus_health_problems{cluster="b", instance="b1"}', values: 0x9 1x5}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="NexusHasProblems", cluster="a"}', value: 1}
+
   - name: a member is down
     interval: 1m
     input_series:

@@ -11,6 +11,15 @@ groups:
         annotations:
           summary: "The node is not responding ({{ $labels.instance }})"
           description: "Check that the node is running, and read the end of its log."
+      - alert: NexusHasProblems
+        expr: >-
+          nexus_health_problems > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A component of the node reports a problem ({{ $labels.instance }})"
+          description: "Run `nexus doctor`, which names the problem and its fix."
       - alert: NexusRequestsFail
         expr: >-
           sum by (instance) (rate(nexus_requests_total{outcome=~"unavailable|corrupt|internal"}[5m]))

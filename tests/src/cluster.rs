@@ -26,7 +26,7 @@ struct Member {
 }
 
 /// Returns a loopback address that no other node uses.
-pub(crate) fn new_host() -> String {
+pub fn new_host() -> String {
     static HOSTS: AtomicU32 = AtomicU32::new(1);
     let [_, a, b, c] =
         (std::process::id() << 6 ^ HOSTS.fetch_add(1, Ordering::Relaxed)).to_be_bytes();
@@ -223,9 +223,9 @@ impl Cluster {
             environment.push(("NEXUS_SITES_ADDRESS", &for_sites));
         }
         if let Some(url) = &self.database {
+            environment.insert(0, ("NEXUS_OBJECT_STORE", "postgresql:"));
             environment.extend([
                 ("NEXUS_METASTORE", &**url),
-                ("NEXUS_OBJECT_STORE", "postgresql:"),
                 ("NEXUS_CLUSTER_ADDRESS", &address),
             ]);
         }

@@ -19,7 +19,7 @@ mod sites;
 mod tools;
 
 pub use cli::Cli;
-pub use cluster::Cluster;
+pub use cluster::{Cluster, new_host};
 pub use http::Http;
 pub use mounted::Mounted;
 pub use node::{Home, Node};

@@ -13,7 +13,11 @@ use tempfile::TempDir;
 
 mod bucket;
 mod cluster;
+mod copies;
+mod cut;
+mod drill;
 mod encrypted;
+mod mounts;
 mod one_zone;
 mod paths;
 mod repair;
@@ -218,12 +222,62 @@ fn a_backup_that_breaks_off_is_none_and_a_restore_that_breaks_off_resumes() {
     cli.ok(["backup", folder.name()]);
     let (rows, aside) = (folder.rows_of_acme(), home.folder().join("aside"));
     fs::rename(&rows, &aside).unwrap();
-    node_fails(&new, &[], &["restore", folder.name()]);
+    let refusal = node_fails(&new, &[], &["restore", folder.name()]);
+    assert!(refusal.contains("finish copying"), "{refusal}");
+    assert!(!new.data().exists(), "a truncated backup changes nothing");
+    fs::rename(&aside, rows).unwrap();
+
+    // The restore is killed while it waits for a content of the second zone.
+    let content = folder.content(&large(2));
+    fs::rename(&content, &aside).unwrap();
+    nexus_tests::run(Command::new("mkfifo").arg(&content));
+    let mut restore = node_command(&new, &[], &["restore", folder.name()]);
+    let mut restore = restore.env("TMPDIR", new.folder()).spawn().unwrap();
+    let _pipe = fs::File::create(&content).unwrap();
+    restore.kill().unwrap();
+    restore.wait().unwrap();
     let refusal = new.launch(&[]).wait_for_last_words(WAIT_MAX);
     assert!(refusal.contains("was interrupted"), "{refusal}");
-    fs::rename(aside, rows).unwrap();
+    fs::rename(aside, content).unwrap();
     nexus_tests::run(&mut node_command(&new, &[], &["restore", folder.name()]));
     new.knows_admin_key(node.key());
+    assert_filled(&new.start().cli_with(&tenant), 2);
+}
+
+#[test]
+fn an_encrypted_folder_shows_nothing_and_restores_only_with_its_key() {
+    let (home, folder, new) = (Home::new(), Folder::new(), Home::new());
+    let node = home.start();
+    let (cli, tenant) = (node.cli(), fill(&node.cli()));
+    let sealed = &*format!("{}?client_encryption=true", folder.name());
+    let (old, current) = ("o".repeat(32), "c".repeat(32));
+    let both = format!("{current} {old}");
+    let keys = |keys| [("NEXUS_MASTER_KEY", "env:KEYS"), ("KEYS", keys)];
+    nexus_tests::run(cli.command(["backup", sealed, "--check"]).envs(keys(&*old)));
+    nexus_tests::run(
+        cli.command(["backup", sealed, "--keep", "1"])
+            .envs(keys(&*both)),
+    );
+    let hash = blake3::hash(&large(1)).to_string();
+    for path in folder.everything() {
+        let bytes = fs::read(&path).unwrap_or_default();
+        assert!(!String::from_utf8_lossy(&bytes).contains("second"));
+        assert!(bytes != large(1) && !path.to_str().unwrap().contains(&hash));
+    }
+
+    assert!(
+        cli.fails(["backup", folder.name()])
+            .contains("is encrypted")
+    );
+    for (settings, source, why) in [
+        (&[][..], sealed, "needs a master key"),
+        (&keys(&*old)[..], sealed, "lacks the master key"),
+        (&keys(&*current)[..], folder.name(), "is encrypted"),
+    ] {
+        let refusal = node_fails(&new, settings, &["restore", source]);
+        assert!(refusal.contains(why) && !new.data().exists(), "{refusal}");
+    }
+    let new = restored(node.key(), &keys(&*current), &[sealed]);
     assert_filled(&new.start().cli_with(&tenant), 2);
 }
 

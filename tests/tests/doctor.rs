@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use nexus_tests::{Cli, Cluster, Home, run};
+use nexus_tests::{Cli, Cluster, Home, Polling, run};
 use serde_json::Value;
 
 use crate::sharing::{key, ok, refused};
@@ -21,6 +21,70 @@ pub(crate) fn risks(cli: &Cli, skip: &str) -> Vec<Value> {
         "{said}"
     );
     found
+}
+
+/// Waits until one check reports a problem with these words.
+#[track_caller]
+pub(crate) fn wait_for_risk(cli: &Cli, check: &str, words: &str) {
+    let polling = Polling::by_process();
+    loop {
+        let found = risks(cli, "personal,retention,settings");
+        if found
+            .iter()
+            .any(|it| it["check"] == check && it["problem"].to_string().contains(words))
+        {
+            return;
+        }
+        assert!(polling.pause(), "{found:?}");
+    }
+}
+
+#[test]
+fn doctor_names_a_lost_master_key_and_a_full_disk() {
+    let home = Home::new();
+    let (file, [old, new]) = (
+        home.folder().join("master"),
+        ["a", "b"].map(|it| it.repeat(32)),
+    );
+    let setting = format!("file:{}", file.display());
+    let start = |keys: &str, reserve: &str| {
+        std::fs::write(&file, keys).unwrap();
+        home.start_with(&[
+            ("NEXUS_MASTER_KEY", &setting),
+            ("NEXUS_DISK_RESERVE", reserve),
+        ])
+    };
+    let node = start(&old, "1MiB");
+    let tenant = ok(&node.cli(), "zones create acme");
+    ok(&node.cli(), "s3 credentials");
+    assert!(node.stop().success());
+
+    let node = start(&new, "1000000GiB");
+    wait_for_risk(&node.cli(), "credentials", "S3 credentials");
+    wait_for_risk(&node.cli(), "disk", "is full");
+    let metrics = node.http().get("/metrics").ok().text();
+    assert!(
+        metrics.contains("\nnexus_health_problems ")
+            && !metrics.contains("\nnexus_health_problems 0")
+    );
+    let of_tenant = node
+        .http()
+        .with_key(&tenant)
+        .get("/api/v2/problems")
+        .ok()
+        .json();
+    assert!(
+        of_tenant
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|it| it["zone"] == "acme"),
+        "{of_tenant}"
+    );
+    node.kill();
+
+    let node = start(&format!("{new}\n{old}"), "1MiB");
+    ok(&node.cli(), "doctor --skip backup,retention");
 }
 
 #[test]
@@ -90,7 +154,7 @@ fn the_commands_that_doctor_prints_mend_what_it_finds() {
 }
 
 #[test]
-fn doctor_names_each_member_without_cluster_required() {
+fn doctor_names_each_member_that_is_down_or_lacks_cluster_required() {
     let mut cluster = Cluster::of(3);
     for (node, setting) in [
         (1, ("NEXUS_CLUSTER_REQUIRED", "true")),
@@ -100,7 +164,7 @@ fn doctor_names_each_member_without_cluster_required() {
         cluster.start_with(node, &[setting]);
         cluster.wait_until_up_to_date(0, node);
     }
-    let found = risks(&cluster.cli_at_any(), "personal,retention,backup");
+    let found = risks(&cluster.cli_at_any(), "personal,retention,backup,cluster");
     let [risk] = &found[..] else {
         panic!("{found:?}")
     };
@@ -112,4 +176,16 @@ fn doctor_names_each_member_without_cluster_required() {
         risk["fix"].to_string().contains("cluster.required = true"),
         "{risk}"
     );
+
+    cluster.take(2).kill();
+    wait_for_risk(
+        &cluster.cli(0),
+        "cluster",
+        &format!("{} is down", cluster.address(2)),
+    );
+    cluster.take(1).kill();
+    Polling::by_request().until("the quorum is lost", || {
+        cluster.http(0).get("/ready").status == 503
+    });
+    wait_for_risk(&cluster.cli(0), "cluster", "majority");
 }

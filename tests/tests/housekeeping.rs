@@ -51,6 +51,16 @@ fn a_node_collects_and_scrubs_by_itself() {
     let mut lines = metrics.lines();
     let problems = lines.find_map(|line| line.strip_prefix("nexus_scrub_problems_total "));
     assert!(problems.is_some_and(|count| count != "0"), "{metrics}");
+    assert!(node.stop().success());
+
+    let node = home.start();
+    let cli = node.cli();
+    crate::doctor::wait_for_risk(&cli, "data", "found damage");
+    cli.ok(["erase", "--yes", "/a"]);
+    // A scrub that the restart has interrupted may still report the file.
+    Polling::by_process().until("the damage is forgotten", || {
+        cli.run(["verify"]).status.success() && crate::doctor::risks(&cli, "backup").is_empty()
+    });
 }
 
 /// Overwrites the blob of `/a`.

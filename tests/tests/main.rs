@@ -43,6 +43,7 @@ mod python;
 mod python_package;
 mod quotas;
 mod rates;
+mod read_audit;
 mod real_tree;
 mod records;
 mod reference;

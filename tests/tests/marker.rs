@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 
 use nexus_tests::Home;
+use serde_json::json;
 
 use caller::{Caller, Outcome};
 use scene::Scene;
@@ -72,13 +73,7 @@ fn no_feature_shows_a_marker_to_somebody_without_a_role() {
         Caller::new(&node, &scene.eve),
     );
 
-    for row in table::rows().filter(|row| row.kind == Kind::Reads) {
-        let mut requests = row.requests(&scene.values);
-        if !requests.any(|request| find_marker(&admin.call(&row.operation, &request).1).is_some()) {
-            let fault = format!("{row} shows no marker to the administrator either");
-            faults.0.insert(fault);
-        }
-    }
+    read_as_admin(&mut admin, &scene, &mut faults);
     let hidden = scene.hidden_state();
     try_rows(&mut eve, &scene, &[Kind::Reads, Kind::Looks], &mut faults);
     try_rows(&mut eve, &scene, &[Kind::Admin, Kind::Changes], &mut faults);
@@ -95,6 +90,43 @@ fn no_feature_shows_a_marker_to_somebody_without_a_role() {
     scene.search_every_revision(&mut faults);
     let faults = Vec::from_iter(faults.0).join("\n");
     assert!(faults.is_empty(), "{faults}");
+}
+
+/// The control: each row shows the administrator a marker. If that is in a file's content, the read must
+/// be recorded, which means that it has passed `Caller::admit_read`.
+fn read_as_admin(admin: &mut Caller, scene: &Scene<'_>, faults: &mut Faults) {
+    let record = |admin: &mut Caller, stop: bool| {
+        admin.call(
+            "rest:set_read_audit",
+            &json!({"path": "/", "keep_ms": 86_400_000, "stop": stop}),
+        );
+        admin
+            .call(
+                "rest:list_reads",
+                &json!({"actor": "user:admin", "limit": 1}),
+            )
+            .1
+    };
+    for row in table::rows().filter(|row| row.kind == Kind::Reads) {
+        // After a new start, no read counts as the repetition of an earlier one.
+        let before = record(admin, false);
+        let shown = row
+            .requests(&scene.values)
+            .map(|request| admin.call(&row.operation, &request).1)
+            .find(|answer| find_marker(answer).is_some());
+        let is_recorded = record(admin, true) != before;
+        let is_content =
+            |answer: &str| answer.contains(&format!(" is {MARKER}")) || !answer.contains(MARKER);
+        // The output of a workflow is a copy. The read that made it was recorded.
+        let is_copy = row.operation == "rest:get_workflow_run";
+        faults.0.extend(match shown {
+            None => Some(format!("{row} shows no marker to the administrator either")),
+            Some(answer) if is_content(&answer) && !is_recorded && !is_copy => {
+                Some(format!("{row} returns content, and records no read"))
+            }
+            Some(_) => None,
+        });
+    }
 }
 
 fn try_rows(eve: &mut Caller, scene: &Scene<'_>, kinds: &[Kind], faults: &mut Faults) {

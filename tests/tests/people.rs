@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::sharing::{key, ok, refused};
 
 mod browsers;
+mod leavers;
 mod scim;
 
 const PASSWORD: &str = "sesame öffne dich";

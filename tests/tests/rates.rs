@@ -46,6 +46,7 @@ fn no_answer_changes_when_the_cache_store_dies() {
     drop(server);
     work(20);
     Polling::by_request().until("its death is noticed", || connected() < 1.0);
+    crate::doctor::wait_for_risk(&node.cli(), "cache", "does not answer");
     Polling::by_request().until("what was not counted there is told", || {
         work(40);
         figure(&node, "nexus_cache_store_away_total") > 0.0

@@ -156,6 +156,7 @@ fn files_work_while_the_database_is_away_and_the_tables_catch_up() {
     assert!(cli.fails(["sql", "select 1"]).contains("is not responding"));
     let status = cli.run(["records", "status"]);
     assert!(!status.status.success() && status.stdout.starts_with(b"postgresql: failing"));
+    crate::doctor::wait_for_risk(&cli, "records", "cannot be updated");
     let metrics = node.http().get("/metrics").ok().text();
     assert!(
         metrics.contains("nexus_records_failures_total")

@@ -1,13 +1,15 @@
 //! Requests that create, check, prune and restore backups of all zones. Only administrators of the
 //! root zone may send them.
 
+use std::collections::BTreeMap;
+
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::{serde_as, skip_serializing_none};
 
 use crate::json::{Number, Rfc3339};
-use crate::operation::operations;
+use crate::operation::{operations, streams};
 use crate::zones::Quota;
 
 operations! { "backups":
@@ -25,6 +27,11 @@ operations! { "backups":
         "backup_status", Get "/api/v2/backups/status", "Backups/Status", for_admins [Zone; Stays];
     RecordBackup => BackupStatus:
         "record_backup", Post "/api/v2/backups/status", "Backups/Record", for_admins [Zone; Stays];
+}
+
+streams! { "backups":
+    CutZones => ZoneCut:
+        "cut_zones", Post "", "Backups/Cut", for_admins [Zone; Stays];
 }
 
 /// A finished backup.
@@ -56,7 +63,7 @@ pub struct BackupStatus {
     pub last: Option<BackupInfo>,
     /// The time between scheduled backups. Absent if no backups are scheduled.
     pub every_seconds: Option<u64>,
-    /// Why the last backup to the node's own bucket failed, if it did.
+    /// Why the last backup failed, for each destination where it did.
     pub error: Option<String>,
     /// With `check_bucket`, why the bucket that holds the node's file contents cannot be read.
     pub bucket_problem: Option<String>,
@@ -194,6 +201,49 @@ pub struct GetBackupStatus {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RecordBackup {
-    /// The backup to record.
+    /// The backup to record. A failed backup has the number 0, and its problems say why it failed.
     pub backup: BackupInfo,
+}
+
+/// Hold the state that all zones have at one moment, for a backup that the client writes.
+///
+/// The stream has one item, and the states are held while it is open. The backup counts as failed if
+/// the client closes the stream before it has recorded the backup or begun another cut.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CutZones {
+    /// The destination, as the backup status shows it.
+    pub destination: String,
+    /// The revisions at which the client has already copied zones, by the ids of the zones.
+    #[serde(default)]
+    pub copied: BTreeMap<String, u64>,
+    /// Defer the cut if more zones than this differ from their copies.
+    pub changed_max: Option<u32>,
+}
+
+/// The state of all zones at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ZoneCut {
+    /// The zones that existed then, with the root zone first.
+    pub zones: Vec<ZoneInCut>,
+    /// Whether too many zones have changed, so that the client must copy them and ask again.
+    pub is_deferred: bool,
+    /// Why no cut could be taken, if that is so. The zones can still be exported one by one.
+    pub problem: Option<String>,
+}
+
+/// How a backup gets the state of one zone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ZoneInCut {
+    /// The name of the zone.
+    pub name: String,
+    /// Distinguishes the zone from others that have had this name. Empty for the root zone.
+    pub id: String,
+    /// Whether the client's copy has the state already.
+    pub is_copied: bool,
+    /// The id under which the state is held for one export. Without it, export the current state.
+    pub cut: Option<String>,
+    /// Why the zone cannot be read, if that is so.
+    pub problem: Option<String>,
 }

@@ -62,8 +62,8 @@ pub struct Hook {
     pub name: String,
     /// Whether the hook is called before or after the operation.
     pub when: HookTime,
-    /// The actions that trigger the hook: any of `write`, `read`, `delete`, `mkdir`, `copy` and
-    /// `rename`.
+    /// The actions that trigger the hook: any of `write`, `read`, `bulk-read`, `delete`, `mkdir`,
+    /// `copy` and `rename`.
     pub actions: Vec<String>,
     /// Globs that limit the hook. The new or the old path must match one of them, or be below a
     /// directory that matches.
@@ -137,8 +137,8 @@ pub struct AddHook {
     /// Whether the hook is called before or after the operation.
     #[serde(default)]
     pub when: HookTime,
-    /// The actions that trigger the hook: any of `write`, `read`, `delete`, `mkdir`, `copy` and
-    /// `rename`.
+    /// The actions that trigger the hook: any of `write`, `read`, `bulk-read`, `delete`, `mkdir`,
+    /// `copy` and `rename`.
     #[serde(default)]
     pub actions: Vec<String>,
     /// Globs that limit the hook. The new or the old path must match one of them, or be below a

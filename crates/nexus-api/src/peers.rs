@@ -18,6 +18,8 @@ operations! { "federation":
     JoinZone => ZoneMount: "join_zone", Post "/api/v2/peers/join", "Federation/Join" [Zone; Stays];
     ListPeers => Vec<Peer>: "list_peers", Get "/api/v2/peers", "Federation/ListPeers" [Zone; Stays];
     ForgetPeer => Vec<ZoneShare>: "forget_peer", Delete "/api/v2/peers", "Federation/ForgetPeer" [Zone; Stays];
+    ChooseNode => ChosenNode:
+        "choose_node", Post "/api/v2/peers/choose", "Federation/ChooseNode", for_admins [Zone; Stays];
     AnnounceMove => ZoneLocation:
         "announce_move", Post "/api/v2/peers/moved", "Federation/AnnounceMove", for_admins [Zone; Stays];
 }
@@ -175,6 +177,24 @@ pub struct Peer {
 pub struct ForgetPeer {
     /// The name of the peer.
     pub peer: String,
+}
+
+/// Choose between two nodes that act as the same site or peer, because one is a copy of the other.
+///
+/// The other node is refused from then on.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ChooseNode {
+    /// The id of the node to accept, as `nexus doctor` shows it.
+    pub node: String,
+}
+
+/// The result of choosing a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ChosenNode {
+    /// The sites and peers as which the node is accepted.
+    pub acts_as: Vec<String>,
 }
 
 /// Tell peers that this zone has moved to another cluster. They follow at their next request.

@@ -1,11 +1,11 @@
 //! Requests that manage user accounts, logins, and the agents that users own.
 
-use nexus_kernel::Timestamp;
+use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::{serde_as, skip_serializing_none};
 
-use crate::json::Rfc3339;
+use crate::json::{Number, Rfc3339};
 use crate::keys::{NewKey, Rights};
 use crate::operation::operations;
 
@@ -18,6 +18,10 @@ operations! { "people":
         "update_user", Patch "/api/v2/users/{name}", "People/UpdateUser", for_admins [Zone; Stays];
     DeleteUser => User:
         "delete_user", Delete "/api/v2/users/{name}", "People/DeleteUser", for_admins [Zone; Stays];
+    OffboardUser => Offboarding:
+        "offboard_user", Post "/api/v2/users/{name}/offboard", "People/OffboardUser", for_admins [Zone; Stays];
+    DescribeAccessChange => AccessChange:
+        "describe_access_change", Get "/api/v2/access-change", "People/DescribeAccessChange", for_admins [Zone; Stays];
     SetPassword => User:
         "set_password", Put "/api/v2/users/{name}/password", "People/SetPassword" [Zone; Stays];
     CreateScimToken => NewKey:
@@ -119,14 +123,73 @@ pub struct CreateScimToken {
     pub expires: Option<Timestamp>,
 }
 
-/// Delete a user account and revoke its keys. The user's files remain, and the name cannot be
-/// reused.
+/// Delete a user account, and end its keys, shares with other nodes, locks and tasks. The user's
+/// files remain, and the name cannot be reused.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DeleteUser {
     /// The name of the user.
     pub name: String,
+}
+
+/// End all access of a person who leaves, in every zone, and hand over what they owned.
+///
+/// The account is disabled, and none of its credentials ever works again. Repeat the request until
+/// `unreached` is empty.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct OffboardUser {
+    /// The name of the user.
+    pub name: String,
+    /// The user who becomes the owner of what they owned. By default, no role changes.
+    pub successor: Option<String>,
+    /// Report what would happen, and change nothing.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// The effects of a person's departure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Offboarding {
+    /// What has ended.
+    pub ended: Vec<OffboardingItem>,
+    /// The paths that the person owned.
+    pub owned: Vec<OffboardingItem>,
+    /// The number of further entries of `ended` and `owned`, which list at most 1,000 each.
+    pub omitted: u64,
+    /// What may be theirs, and needs an administrator's decision.
+    pub undecided: Vec<OffboardingItem>,
+    /// The zones in which the work is unfinished, with the reasons.
+    pub unreached: Vec<OffboardingItem>,
+}
+
+/// One thing that a departure concerns.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OffboardingItem {
+    /// The zone that it is in.
+    pub zone: String,
+    /// A description for people, with the paths of that zone.
+    pub description: String,
+}
+
+/// Describe in sentences a commit of the operation log that changed roles or users.
+#[serde_as]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DescribeAccessChange {
+    /// The revision of a commit whose operation is `relations` or `users`.
+    #[serde_as(as = "Number")]
+    pub revision: Revision,
+}
+
+/// What a commit did to roles or users.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct AccessChange {
+    /// The changes, with the paths that the files have now.
+    pub sentences: Vec<String>,
 }
 
 /// Set a user's password, and end that user's logins.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use nexus_api::{
-    BackupInfo, BackupStatus, CheckBackup, CollectGarbage, CreateBackup, ImportZone, ListBackups,
-    PruneBackups, PrunedBackups, ROOT_ZONE, RestoreReport, RestoreZone, ask,
+    BackupInfo, BackupStatus, CheckBackup, CollectGarbage, CreateBackup, CutZones, ImportZone,
+    ListBackups, PruneBackups, PrunedBackups, ROOT_ZONE, RestoreReport, RestoreZone, ZoneCut, ask,
 };
 use nexus_archive::{BlobName, Progress};
 use nexus_client::Client;
@@ -15,6 +15,7 @@ use nexus_federation::{MEMBER_CALLER_HEADER, member_caller};
 use nexus_fs::{ExportOptions, Session};
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_service_api::{Context, Principal};
+use nexus_services::task::run_to_completion;
 use nexus_services::zones::ListedZone;
 
 use crate::ServedZone;
@@ -55,6 +56,12 @@ pub trait Backups: Send + Sync + 'static {
     /// Like [`status`](Self::status), but also contacts the node's own bucket, and lists the zones
     /// that are still in an old bucket. It opens no zone.
     async fn status_with_bucket(&self, zones: &ServedZones) -> Result<BackupStatus>;
+
+    /// Notes that a client has begun a backup. It has failed if the result is dropped before the backup
+    /// is [recorded](Self::record) or begun again.
+    async fn begin(&self, _who: &Context, _destination: &str) -> Box<dyn Send + Sync> {
+        Box::new(())
+    }
 
     /// Records a backup so that the status reports it.
     async fn record(&self, who: &Context, backup: BackupInfo) -> Result<()>;
@@ -107,13 +114,42 @@ impl ServedZones {
     ///
     /// Returns the errors of [`Session::export_zone`].
     pub async fn export(&self, zone: &str) -> Result<ByteStream> {
+        self.export_cut(zone, None).await
+    }
+
+    /// Takes a cut over all zones. They hold their states until the second result is dropped.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unavailable` if this node no longer serves the zones.
+    pub async fn cut(&self, request: CutZones) -> Result<(ZoneCut, Box<dyn Send + Sync>)> {
+        let (root, zones) = (self.root.clone(), Arc::clone(&self.zones));
+        // A caller that goes away must not leave zones paused.
+        let (cut, held) = run_to_completion(async move {
+            let site = root.site()?;
+            root.until_closing(async { Ok(zones.cut(&site, &request).await) })
+                .await
+        })
+        .await?;
+        // Only the root zone's leader knows which zones exist, and which are closed.
+        self.listed().await?;
+        Ok((cut, Box::new((held, self.root.requests.hold()))))
+    }
+
+    /// Like [`export`](Self::export), but given a [cut](Self::cut), exports the state that it holds.
+    ///
+    /// # Errors
+    ///
+    /// Also returns `Conflict` if the state is no longer held.
+    pub async fn export_cut(&self, zone: &str, cut: Option<String>) -> Result<ByteStream> {
+        let options = ExportOptions { secrets: true };
         if let Some(client) = self.client(zone)? {
-            return client
-                .export_zone(nexus_client::ExportOptions { secrets: true })
-                .await;
+            return client.export_cut(options, cut).await;
         }
         let (files, open_zone) = self.enter(zone).await?;
-        let archive = files.export_zone(ExportOptions { secrets: true }).await?;
+        let served = open_zone.as_ref().map_or(&self.root, |it| &it.zone);
+        let state = cut.map(|cut| served.site()?.take_held_state(&cut));
+        let archive = files.export_state(options, state.transpose()?).await?;
         Ok(holding(archive, open_zone))
     }
 

@@ -1,5 +1,6 @@
 //! Connects a zone to the other zones of its node, for the mounts between them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use nexus_federation::{Feature, Located, Node, Site, WeakSite};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
+use nexus_services::identity::People;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -323,6 +325,36 @@ impl Node for Neighbours {
     fn wake_automation(&self, changed: String) -> bool {
         let automation = self.zone.services.automation.as_ref();
         automation.is_some_and(|it| it.wake(changed))
+    }
+
+    fn people(&self) -> Result<&People> {
+        self.zone.services.people()
+    }
+
+    async fn end_services_of(
+        &self,
+        who: &Context,
+        actors: &BTreeSet<String>,
+        dry_run: bool,
+    ) -> Result<Vec<String>> {
+        let (zone, mut ended) = (&self.zone, Vec::new());
+        if let Some(sandboxes) = &zone.root_or_self().services.sandboxes {
+            ended.extend(sandboxes.end_all_of(&zone.app.zone_id, actors, dry_run));
+        }
+        if let Some(links) = &zone.services.links {
+            let mut theirs = links.list(&who.principal);
+            theirs.retain(|link| actors.contains(&link.maker));
+            for link in theirs {
+                if !dry_run {
+                    links.revoke(who, &link.id).await?;
+                }
+                ended.push(format!("link {} to {}", link.id, link.path));
+            }
+        }
+        if let Some(automation) = &zone.services.automation {
+            ended.extend(automation.acting_as(actors).await?);
+        }
+        Ok(ended)
     }
 
     fn has_shared_stores(&self) -> bool {

@@ -20,6 +20,7 @@ use record::Record;
 use registry::{Entry, Registry};
 use work::Inputs;
 
+mod damage;
 mod housekeeping;
 mod import;
 mod job_handle;
@@ -163,6 +164,10 @@ impl Jobs {
     pub(crate) fn track(&self, zone: &ServedZone, who: &Context, task: Task) -> JobHandle {
         let entry = self.registry.enter(self.new_record(who, task));
         JobHandle::new(Arc::clone(&self.registry), entry, zone.app.closing.clone())
+    }
+
+    pub(crate) fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        Vec::from_iter(self.registry.damage.problem())
     }
 
     pub(crate) fn list(&self) -> Vec<Job> {

@@ -19,6 +19,7 @@ pub mod encoded;
 mod errors;
 mod federation;
 mod handles;
+mod health;
 mod hooks;
 mod jobs;
 mod local;
@@ -49,8 +50,9 @@ pub use local::Local;
 #[doc(hidden)]
 pub use nexus_federation::Itinerary;
 pub use nexus_federation::{
-    Federation, GUEST_HEADER, MEMBER_CALLER_HEADER, NewRouter, is_peer_credential,
-    is_site_credential, keep_revocations, mechanisms,
+    ASYNC, Federation, GUEST_HEADER, INCARNATION_HEADER, MEMBER_CALLER_HEADER, NewRouter,
+    is_peer_credential, is_site_credential, keep_revocations, mechanisms, prepare_restored,
+    valid_shares,
 };
 pub use nexus_scim::SCIM_TYPE;
 pub use nexus_services::identity::{Consent, TokenRequest, is_oauth_token};

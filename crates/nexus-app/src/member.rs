@@ -27,10 +27,12 @@ use crate::{App, Replicas, ServedZone, Services, ZoneHost, Zones};
 
 mod calls;
 mod contracts;
+mod health;
 mod orders;
 mod refusals;
 mod root_keys;
 mod routing;
+mod standing_aside;
 mod versions;
 
 pub use contracts::{Condition, Link, Replication};
@@ -84,6 +86,7 @@ pub struct MemberZones {
     /// When each zone last failed to open, by id.
     failures: Mutex<HashMap<String, Instant>>,
     is_drained: AtomicBool,
+    standing: Mutex<standing_aside::Standing>,
     versions: versions::Versions,
 }
 
@@ -109,6 +112,7 @@ impl MemberZones {
             failures: Mutex::default(),
             versions: versions::Versions::default(),
             is_drained: AtomicBool::new(false),
+            standing: Mutex::default(),
         }
     }
 
@@ -124,6 +128,7 @@ impl MemberZones {
             self.recheck_root_keys(),
             owner.clone().keep_awake(),
             owner.clone().measure_lag(),
+            owner.clone().watch_health(),
             owner.close_idle(),
             handles,
             mounts
@@ -233,6 +238,12 @@ impl MemberZones {
         self.open.replication.lock().clone()
     }
 
+    /// Returns the metric that counts this member's problems.
+    #[must_use]
+    pub fn health_metric(&self) -> crate::Sample {
+        self.open.findings.sample()
+    }
+
     /// Returns whether this member may serve requests from a replica of a zone that another leads.
     #[must_use]
     pub fn may_follow(&self, name: &str) -> bool {
@@ -242,6 +253,7 @@ impl MemberZones {
             .map(|it| &it.at)
             .filter(|at| at.is_placed());
         !self.is_drained.load(Ordering::Relaxed)
+            && !self.stands_aside()
             && at.is_none_or(|at| at.leader != self.id && at.replicas.contains(&self.id))
     }
 

@@ -105,6 +105,10 @@ impl Gauges for ZoneGauges {
         };
         if let Some(zones) = zones.upgrade() {
             all.extend_from_slice(&zones.open.replication.lock());
+            // A member of a cluster reports its own.
+            if zones.coordinator().is_err() {
+                all.push(zones.open.findings.sample());
+            }
         }
         all.extend(app.gauges.sample());
         all

@@ -19,6 +19,7 @@ use crate::encoded::{Catalog, FromJson, ToJson, from_json};
 use crate::local::Call;
 
 mod accounts;
+mod audit;
 mod automation;
 mod backups;
 mod changes;
@@ -86,6 +87,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     people::serve(&mut table);
     zones::serve(&mut table);
     quotas::serve(&mut table);
+    audit::serve(&mut table);
     federation::serve(&mut table);
     sites::serve(&mut table);
     backups::serve(&mut table);

@@ -72,6 +72,25 @@ impl Sandboxes {
         own.cloned().collect()
     }
 
+    /// Stops the sandboxes that `actors` have in a zone, and describes them.
+    pub(crate) fn end_all_of(
+        &self,
+        zone: &str,
+        actors: &std::collections::BTreeSet<String>,
+        dry_run: bool,
+    ) -> Vec<String> {
+        let mut ended = Vec::new();
+        for sandbox in self.all.lock().values() {
+            if sandbox.owner.zone == zone && actors.contains(&sandbox.owner.actor()) {
+                if !dry_run {
+                    sandbox.ending.cancel();
+                }
+                ended.push(format!("sandbox {}", sandbox.id));
+            }
+        }
+        ended
+    }
+
     pub(crate) fn has_any_in(&self, zone: &str) -> bool {
         self.all
             .lock()

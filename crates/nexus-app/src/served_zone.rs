@@ -155,6 +155,7 @@ impl ServedZone {
             }
             if self.services.member.is_none() {
                 self.spawn_until_closing(zones.owner(self).measure_lag());
+                self.spawn_until_closing(zones.owner(self).watch_health());
             }
             self.start_backups();
         }
@@ -231,6 +232,7 @@ impl ServedZone {
         self.start_resolving_parts();
         if let Ok(site) = self.site() {
             site.attach_mechanisms();
+            self.spawn_until_closing(site.clone().send_heartbeats_to_peers());
             if self.is_root() {
                 self.spawn_until_closing(site.keep_in_touch());
             }

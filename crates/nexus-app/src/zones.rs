@@ -20,6 +20,8 @@ use crate::member::MemberZones;
 use crate::read_barrier::ConsistencyLevel;
 use crate::{App, ServedZone, Services};
 
+mod cut;
+mod health;
 mod lag;
 mod open_zone;
 mod owner;
@@ -115,6 +117,11 @@ pub trait ZoneHost: Send + Sync + 'static {
 
     /// Closes a zone if it is open, and deletes its remaining data.
     async fn erase(&self, zone: &ListedZone) -> Result<()>;
+
+    /// Tests the stores that all zones share, within a few seconds, and returns what is wrong.
+    async fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        Vec::new()
+    }
 }
 
 /// The registry of all zones other than the root zone.
@@ -434,6 +441,7 @@ impl Zones {
             member.close_at_leader(&zone.id).await;
         }
         self.open.host.erase(zone).await?;
+        self.open.closed_at.lock().remove(&zone.id);
         self.list.forget(zone).await?;
         self.publish().await
     }

@@ -11,7 +11,8 @@ use nexus_fs::{ProgressRecords, Session, Zone};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_knowledge::Knowledge;
 use nexus_service_api::{
-    Brokers, Clock, Context, Entropy, HttpClient, LanguageModel, PluginEngine, Principal, Rights,
+    Brokers, Clock, Context, DetachedHttp, Entropy, HttpClient, LanguageModel, PluginEngine,
+    Principal, Rights, detached_copy,
 };
 use nexus_services::identity::{People, Voucher};
 use nexus_services::vault::Vault;
@@ -51,6 +52,7 @@ pub struct Dependencies {
     /// The counters behind the automation metrics.
     pub counts: Arc<Counts>,
     pub(crate) refusals: Arc<Refusals>,
+    is_detached: bool,
     /// These two are set only in each zone's own copy.
     pub(crate) tree: OnceLock<Arc<Tree>>,
     pub(crate) waking: OnceLock<Arc<Waking>>,
@@ -74,10 +76,24 @@ impl Dependencies {
             model: None,
             counts: Arc::default(),
             refusals: Arc::default(),
+            is_detached: false,
             tree: OnceLock::new(),
             waking: OnceLock::new(),
             clock,
             entropy,
+        }
+    }
+
+    /// Turns off everything that could have an effect outside the node, which was restored as a copy.
+    #[doc(hidden)]
+    pub fn detach(&mut self) {
+        (self.http, self.is_detached) = (Arc::new(DetachedHttp), true);
+    }
+
+    pub(crate) fn check_not_detached(&self, from: &str) -> Result<()> {
+        match self.is_detached {
+            true => Err(detached_copy(from)),
+            false => Ok(()),
         }
     }
 }

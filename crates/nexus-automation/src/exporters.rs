@@ -28,7 +28,7 @@ const MESSAGES_MAX: usize = 256;
 const MESSAGES_AT_FIRST: usize = 4;
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Exporter {
+pub(crate) struct Exporter {
     #[serde(flatten)]
     of: SubscriptionSpec,
     /// The full URL, including its password or token, encrypted. If this is set, the URL in `of`
@@ -177,6 +177,7 @@ impl Exporter {
 }
 
 async fn connect(context: &ZoneContext, url: &str) -> Result<Arc<dyn Topic>> {
+    context.means.check_not_detached("message brokers")?;
     let brokers = context.means.brokers.as_ref().ok_or_else(|| {
         Error::unsupported(
             "no message broker is allowed on this node; add one to the setting \

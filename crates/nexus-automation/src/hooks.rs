@@ -46,7 +46,7 @@ struct Rule {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct HookRegistration {
+pub(crate) struct HookRegistration {
     rule: Rule,
     endpoint: Endpoint,
     /// The mounted directory through which the hook was added.
@@ -57,6 +57,8 @@ struct HookRegistration {
 fn entrance_of(files: &Session) -> Option<u64> {
     files.context().principal.guest().map(|it| it.directory)
 }
+
+pub(crate) const PLUGINS: Service = plugins::Installed::SERVICE;
 
 impl Registered for HookRegistration {
     const SERVICE: Service = Service {
@@ -127,7 +129,7 @@ impl Hooks {
             .map(|one| &one.rule)
             .chain(inherited.values().flat_map(|all| all.rules()))
             .chain(installed.values().flat_map(|one| &one.rules));
-        match rules.any(|rule| rule.actions.iter().any(|action| action == table::READ)) {
+        match rules.any(|rule| rule.actions.iter().any(|action| table::is_read(action))) {
             true => Err(Error::unsupported(
                 "a zone with read hooks can be read only through the node that serves it",
             )),

@@ -17,10 +17,13 @@ use nexus_dispatch::requests::{Finding, Inspect};
 use nexus_fs::{At, Session};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
+use nexus_service_api::Settings;
+use nexus_services::register::{Register, Registered};
 
 mod answers;
 mod causes;
 mod context;
+mod departures;
 mod event;
 mod exporters;
 mod hooks;
@@ -78,6 +81,16 @@ impl Automation {
         })
     }
 
+    /// Names the webhooks, exporters, hooks and enabled workflows of a zone, without starting them.
+    #[doc(hidden)]
+    pub async fn registrations(zone: &dyn Settings) -> Result<Vec<String>> {
+        let mut all = names::<webhooks::Webhook>(zone).await?;
+        all.extend(names::<exporters::Exporter>(zone).await?);
+        all.extend(names::<hooks::HookRegistration>(zone).await?);
+        all.extend(names::<workflows::EnabledRecord>(zone).await?);
+        Ok(all)
+    }
+
     /// Lets automation cross zone mounts. `tree` returns the zone's dispatcher while the zone is open.
     /// Call this before [`start`](Self::start).
     #[doc(hidden)]
@@ -131,4 +144,12 @@ impl Automation {
             waking.close().await;
         }
     }
+}
+
+async fn names<T: Registered>(zone: &dyn Settings) -> Result<Vec<String>> {
+    let all = Register::<T>::open(zone).await?.all();
+    Ok(all
+        .keys()
+        .map(|name| format!("the {} {name}", T::NOUN))
+        .collect())
 }

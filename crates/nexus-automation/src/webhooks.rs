@@ -32,7 +32,7 @@ const OF_OWNER_MAX: usize = 100;
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Webhook {
+pub(crate) struct Webhook {
     #[serde(flatten)]
     of: SubscriptionSpec,
     secret: StoredSecret,

@@ -54,7 +54,8 @@ pub use command::{Ran, Sandbox};
 pub use posts::Post;
 pub(crate) use run::{causes_of, trace};
 
-use catalog::{Catalog, CommandsAllowed, EnabledRecord};
+pub(crate) use catalog::EnabledRecord;
+use catalog::{Catalog, CommandsAllowed};
 use definition::{Definition, FOLDER, is_named, parts_of};
 use engine::{EngineCommand, EngineHandle};
 

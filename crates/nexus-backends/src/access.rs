@@ -9,6 +9,7 @@ use nexus_config::Config;
 use nexus_config::stores::is_database;
 use nexus_host::{Backend, Cluster};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_platform::data_folder::restoring::stores_of_copy;
 use tokio_util::sync::CancellationToken;
 
 use crate::database;
@@ -47,6 +48,22 @@ pub async fn take(config: &Config) -> Result<Option<Database>> {
         .await?
         .map(Some)
         .ok_or_else(|| in_use(config))
+}
+
+/// Refuses to restore a copy into a database that may be the original's. Even acquiring it would change it.
+pub async fn check_free_for_copy(config: &Config) -> Result<()> {
+    let (uri, is_resumed) = (
+        &config.stores.metastore,
+        stores_of_copy(&config.data)?.is_some(),
+    );
+    if is_resumed || !is_database(uri) || !database::is_used(config).await? {
+        return Ok(());
+    }
+    Err(Error::conflict(
+        "a copy needs an empty database, because one in use may be the original node's; set \
+         `metastore` to a new database",
+    )
+    .with("store", uri))
 }
 
 /// Gets the access with which the node serves, without waiting.

@@ -22,7 +22,7 @@ mod index;
 mod shared;
 
 pub use encryption::connect;
-pub use shared::with_bucket;
+pub use shared::{with_bucket, with_recoverable_bucket};
 
 /// The name of the cache folder for a bucket.
 const CACHE: &str = "bucket-cache";

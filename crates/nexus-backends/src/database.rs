@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::FutureExt;
 use nexus_app::ConsistencyCheck;
 use nexus_config::{Config, StoreUri};
 use nexus_driver_sql::{RecordDatabase, ZoneDatabase};
@@ -18,7 +19,7 @@ use nexus_store_api::RecordStore;
 use tokio::time::Instant;
 
 use crate::access::Database;
-use crate::bucket::with_bucket;
+use crate::bucket::with_recoverable_bucket;
 
 mod admin;
 mod folders;
@@ -62,10 +63,26 @@ pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
         taken.map_err(|why| why.with("store", uri))?,
         config.data.clone(),
     );
-    Ok(taken.map(|database| Database {
+    let Some(database) = taken else {
+        return Ok(None);
+    };
+    let asked = database.clone();
+    let has_zone = move |id: String| {
+        let database = asked.clone();
+        async move { database.has_zone(&id).await }.boxed()
+    };
+    Ok(Some(Database {
         lost: database.lost(),
-        backend: with_bucket(config, Arc::new(AcquiredDatabase { database, data })),
+        backend: with_recoverable_bucket(
+            config,
+            Arc::new(AcquiredDatabase { database, data }),
+            Box::new(has_zone),
+        ),
     }))
+}
+
+pub(crate) async fn is_used(config: &Config) -> Result<bool> {
+    ZoneDatabase::is_used(&config.stores.metastore.unmasked()).await
 }
 
 pub async fn probe(config: &Config) -> Result<Duration> {

@@ -50,6 +50,8 @@ pub(crate) struct MemberDisk {
     /// Whether the rows still belong to a standalone node, which skips revision numbers after a
     /// crash.
     pub(crate) is_founding: bool,
+    /// The zones that were in async mode on that node.
+    pub(crate) async_zones: Vec<Arc<ListedZone>>,
 }
 
 struct ZoneFiles {
@@ -93,6 +95,7 @@ impl MemberDisk {
             config,
             reserve_bytes,
             is_founding: false,
+            async_zones: Vec::new(),
         })
     }
 
@@ -195,7 +198,8 @@ pub fn on_member_disk(config: &Config) -> Result<Config> {
     if !DataFolder::is_of_member(&config.data) && bucket::has_index(&StoreOpener::root(config)) {
         return Err(Error::unsupported(
             "a cluster cannot read a single node's bucket; back this node up, restore it into \
-             a new data folder without `object_store`, and run `cluster init` there",
+             a new data folder with --set cluster.required=true and an unused prefix as \
+             `object_store`, and run `cluster init` there",
         )
         .with("folder", config.data.display()));
     }
@@ -293,6 +297,12 @@ impl Disk for MemberDisk {
                 Some(holder) if holder.is_returning => {}
                 // The zone has no Raft group in this cluster.
                 Some(_) => continue,
+                None if self.is_founding && zone.is_shared() => {
+                    let message = "a zone has replicas at other sites; start this folder as a single node, \
+                         without `cluster.required` or a bucket, and run `nexus zones leave` for that \
+                         zone, with --force after a restore";
+                    return Err(Error::conflict(message).with("zone", zone.name));
+                }
                 None => zone.check_not_shared()?,
             }
             if zone.bucket.is_some() && self.is_founding {
@@ -308,6 +318,10 @@ impl Disk for MemberDisk {
     async fn store_credentials(&self, credentials: &Credentials) -> Result<()> {
         let (data, bytes) = (self.config.data.clone(), credentials.to_bytes());
         blocking(move || member::write_credentials(&data, &bytes)).await
+    }
+
+    fn begins_async(&self, zone: &str) -> bool {
+        self.async_zones.iter().any(|it| it.id == zone)
     }
 
     fn is_intact(&self, key: &str, content: &[u8]) -> bool {

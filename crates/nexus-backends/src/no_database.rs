@@ -18,6 +18,10 @@ pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     absent(config)
 }
 
+pub(crate) async fn is_used(config: &Config) -> Result<bool> {
+    absent(config)
+}
+
 pub async fn probe(config: &Config) -> Result<std::time::Duration> {
     absent(config)
 }

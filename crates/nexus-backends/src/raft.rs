@@ -183,6 +183,19 @@ impl Replication for Raft {
         self.cluster.health().is_drained
     }
 
+    async fn yield_root_to(&self, successors: &[NodeId]) {
+        for &node in successors {
+            if !self.cluster.health().is_leader {
+                return;
+            }
+            let transfer = nexus_app::ClusterChange::Transfer(nexus_placement::shown(node));
+            match self.admin.change(transfer).await {
+                Ok(()) => return,
+                Err(error) => tracing::debug!(%error, "a member did not take the root zone"),
+            }
+        }
+    }
+
     fn condition(&self) -> Condition {
         Condition {
             is_stalled: self.cluster.health().is_stalled,

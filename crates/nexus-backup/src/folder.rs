@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use nexus_encryption::ENCRYPTED_ROOT;
 use nexus_kernel::{Error, Kind, Result};
 
 use crate::names::{FOLDER_LOCK, LOCKS, PARTIAL, ROOT};
@@ -17,7 +18,7 @@ use crate::storage::{Storage, in_use};
 pub(crate) struct Folder(pub(crate) PathBuf);
 
 impl Folder {
-    async fn at<T: Send + 'static>(
+    pub(crate) async fn at<T: Send + 'static>(
         &self,
         key: &str,
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
@@ -78,7 +79,8 @@ impl Storage for Folder {
     /// Flushes the directory entries. `put` has already flushed the contents of each file.
     async fn sync(&self) -> Result<()> {
         self.at(ROOT, |path| {
-            let (_, folders) = walk(path)?;
+            let (_, mut folders) = walk(path)?;
+            folders.extend(walk(&path.with_file_name(ENCRYPTED_ROOT))?.1);
             for folder in &folders {
                 File::open(folder)?.sync_all()?;
             }

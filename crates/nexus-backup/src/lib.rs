@@ -9,6 +9,7 @@
 //! | module | contents |
 //! | --- | --- |
 //! | `storage`, `folder`, `bucket` | object storage at the destination, and locking |
+//! | `encrypted_folder` | a folder with the encryption that buckets have |
 //! | `names` | object keys |
 //! | `manifest`, `chunks` | the formats of manifests and chunks |
 //! | `repository` | listing, finding and pruning backups |
@@ -20,6 +21,7 @@
 
 mod bucket;
 mod chunks;
+mod encrypted_folder;
 mod folder;
 mod input;
 mod manifest;
@@ -32,6 +34,7 @@ mod storage;
 mod tests;
 mod writing;
 
+pub use encrypted_folder::split_encryption;
 pub use input::{input, of_stream};
 pub use manifest::{Manifest, SourceZone, ZoneBackup};
 pub use reading::{Contents, Lost};

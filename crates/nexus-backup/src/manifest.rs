@@ -49,6 +49,9 @@ pub struct ZoneBackup {
     pub zone: SourceZone,
     /// The zone's revision at the time of the backup.
     pub revision: u64,
+    /// The id that a cut gave the zone. Only the process that made the backup knows it.
+    #[serde(skip)]
+    pub(crate) id: Option<String>,
     pub(crate) hash: i32,
     pub(crate) created_ns: i64,
     pub(crate) program: String,
@@ -145,6 +148,22 @@ impl Manifest {
             .with("zone", name.escape_debug())
             .with("backup", self.id)
         })
+    }
+
+    /// Checks that the backup may replace a zone of the node or cluster with this origin.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if another one created the backup.
+    pub fn check_may_replace(&self, origin: Timestamp) -> Result<()> {
+        if self.origin_ns == origin.0 {
+            return Ok(());
+        }
+        Err(Error::conflict(
+            "the zone was not replaced, because this backup is from another node or cluster; check \
+             the source, or destroy the zone first if you mean to use this backup",
+        )
+        .with("backup", self.id))
     }
 
     /// Returns the ids of the zones whose file contents the backup refers to in the bucket instead

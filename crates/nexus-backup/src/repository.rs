@@ -41,7 +41,7 @@ pub fn is_url(destination: &str) -> bool {
 ///
 /// # Errors
 ///
-/// `InvalidArgument` if the path starts with `nx:`, or asks for the encryption that buckets have.
+/// `InvalidArgument` if the path starts with `nx:`, or still has the option `client_encryption`.
 pub fn check_is_local(path: &str) -> Result<()> {
     match path.starts_with("nx:") {
         true => Err(Error::invalid(
@@ -50,8 +50,8 @@ pub fn check_is_local(path: &str) -> Result<()> {
         )
         .with("path", path.escape_debug())),
         false if path.contains("?client_encryption") => Err(Error::invalid(
-            "only a bucket can have the option client_encryption; remove the option, and \
-             use an encrypted disk instead",
+            "only a bucket or a backup folder can be encrypted; end its path with \
+             ?client_encryption=true, or remove the option",
         )
         .with("path", path.escape_debug())),
         false => Ok(()),
@@ -105,6 +105,12 @@ impl Repository {
             });
         }
         Ok(all)
+    }
+
+    /// Returns the destination as it is shown to users.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
     /// Returns the summary of a backup that is shown to users.
@@ -175,6 +181,25 @@ impl Repository {
             }
         }
         Ok(named)
+    }
+
+    /// Reads all metadata of a backup, without which none of its files can be restored.
+    ///
+    /// # Errors
+    ///
+    /// `Corrupt` if a part is missing or damaged.
+    pub async fn check_rows(&self, manifest: &Manifest) -> Result<()> {
+        for backup in &manifest.zones {
+            let mut reads = Vec::new();
+            for chunk in &backup.chunks {
+                reads.push(self.object(chunk.blob()?).boxed());
+            }
+            let mut reads = stream::iter(reads).buffer_unordered(AT_ONCE);
+            while let Some(read) = reads.next().await {
+                read.map_err(|error| error.with("zone", &backup.zone.name))?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes all but the newest `keep` backups, and all data that the remaining backups do not
@@ -302,9 +327,15 @@ impl Repository {
         let key = blob_key(DATA, name);
         let message = match self.storage.get(&key).await {
             Ok(bytes) if name.is_of(&bytes) => return Ok(bytes),
-            Ok(_) => "an object in the backup is damaged; remove the object, and back up again",
+            Ok(_) => {
+                "an object in the backup is damaged; copy it from another copy of the backup, choose \
+                 another backup with --backup, or remove the object and back up again"
+            }
             Err(error) if error.kind() != Kind::NotFound => return Err(error),
-            Err(_) => "an object is missing from the backup; back up again",
+            Err(_) => {
+                "an object is missing from the backup; finish copying the backup, choose another one \
+                 with --backup, or back up again"
+            }
         };
         Err(Error::corrupt(message).with("object", key))
     }

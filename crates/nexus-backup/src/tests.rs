@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use nexus_api::{CutZones, ZoneCut, ZoneInCut, ask};
 use nexus_archive::{BlobName, Block, HashAlgorithm, Header, Progress, Reader, Writer};
 use nexus_kernel::{ByteStream, Entry, Error, Kind, Result, Revision, Timestamp, Value};
 use tempfile::TempDir;
@@ -57,7 +58,13 @@ impl Source for Zone {
         Ok(vec![SourceZone::root()])
     }
 
-    async fn export(&self, _: &SourceZone) -> Result<ByteStream> {
+    async fn cut(&self, _: CutZones) -> Result<ZoneCut> {
+        let name = SourceZone::root().name;
+        let zones = vec![ask!(ZoneInCut { name })];
+        Ok(ask!(ZoneCut { zones }))
+    }
+
+    async fn export(&self, _: &SourceZone, _: Option<String>) -> Result<ByteStream> {
         let (mut writer, first) = Writer::begin(&Header {
             revision_number: 1 + self.skipped,
             hash: HashAlgorithm::Blake3.into(),

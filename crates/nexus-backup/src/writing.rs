@@ -1,13 +1,13 @@
-//! Creates a backup: exports each zone, uploads the chunks and blobs that the destination lacks,
-//! and writes the manifest.
+//! Creates a backup: exports each zone at one cut, uploads the chunks and blobs that the destination
+//! lacks, and writes the manifest.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use nexus_api::ROOT_ZONE;
+use nexus_api::{CutZones, ROOT_ZONE, ZoneCut, ZoneInCut, ask};
 use nexus_archive::{BlobName, Block, Header, Progress, Reader, Writer, blob_named_by};
 use nexus_kernel::{ByteStream, Entry, Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -18,10 +18,13 @@ use crate::manifest::{ChunkName, FORMAT, Manifest, SourceZone, ZoneBackup};
 use crate::names::{DATA, blob_key, blob_of, manifest_key, name_of};
 use crate::repository::{AT_ONCE, Repository, named_by};
 
-/// The maximum number of attempts for each zone. An attempt is repeated if a blob was
-/// garbage-collected between the export of rows and the export of blobs, or if too many other
-/// exports are in progress.
-const TRIES_MAX: u32 = 4;
+/// The maximum number of cuts. Another is taken if a zone could not be exported, as when it has moved
+/// or was destroyed, or a blob was garbage-collected. Only what has changed is then read again.
+const CUTS_MAX: u32 = 6;
+/// While more zones than this have changed, they are copied before the cut, so that the idle ones
+/// need not pause. That is done at most `DEFERRALS_MAX` times.
+const PAUSED_ZONES_MAX: u32 = 16;
+const DEFERRALS_MAX: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(250);
 const PROBLEMS_MAX: usize = 20;
 /// Objects are buffered until they total this many bytes, and are then uploaded together.
@@ -37,9 +40,12 @@ pub trait Source: Send + Sync {
     /// Lists all zones, with the root zone first.
     async fn zones(&self) -> Result<Vec<SourceZone>>;
 
+    /// Takes a cut, and holds its states until the next call.
+    async fn cut(&self, request: CutZones) -> Result<ZoneCut>;
+
     /// Exports the archive of a zone, including secrets. The backup reads only the metadata rows
     /// from it.
-    async fn export(&self, zone: &SourceZone) -> Result<ByteStream>;
+    async fn export(&self, zone: &SourceZone, cut: Option<String>) -> Result<ByteStream>;
 
     /// Resumes an export from `progress`, and includes only the given blobs.
     async fn export_rest(
@@ -58,8 +64,8 @@ pub trait Source: Send + Sync {
 
 #[compile_once]
 impl Repository {
-    /// Backs up all zones. `last` is the previous backup that this process created. A zone whose
-    /// contents stay in the bucket is not read again if it has not changed since `last`.
+    /// Backs up all zones. `last` is the previous backup that this process created. A zone is not
+    /// read again if it has not changed since `last`.
     ///
     /// If a zone other than the root zone cannot be read, it keeps its previous backup and is
     /// listed in the new backup's problems.
@@ -76,7 +82,8 @@ impl Repository {
     ) -> Result<Manifest> {
         // Query the source first, so that a caller without permission to back up is refused before
         // the destination is touched.
-        let (zones, origin) = (source.zones().await?, source.origin().await?);
+        source.zones().await?;
+        let origin = source.origin().await?;
         let work = async {
             let previous = self.newest_of(origin).await?;
             let keys = self.storage.list(DATA).await?;
@@ -87,22 +94,32 @@ impl Repository {
                 pending: Vec::new(),
                 at_once: AT_ONCE,
                 added_bytes: 0,
-                problems: Vec::new(),
+                copies: HashMap::new(),
+                missing: HashMap::new(),
             };
             drop(keys);
-            let zones = run.all(zones, previous.as_ref(), last).await?;
+            if let Some((last, previous)) = last.zip(previous.as_ref())
+                && (last.id, last.created_ns) == (previous.id, previous.created_ns)
+            {
+                run.reuse(last);
+            }
+            let Round {
+                zones,
+                mut problems,
+                ..
+            } = run.all(previous.as_ref()).await?;
             self.check_follows(previous.as_ref(), &zones)?;
             source.confirm().await?;
             self.storage.sync().await?;
             let newest = self.manifest_keys().await?.pop();
-            run.problems.truncate(PROBLEMS_MAX);
+            problems.truncate(PROBLEMS_MAX);
             let manifest = Manifest {
                 format: FORMAT,
                 id: newest.map_or(0, |(id, _)| id) + 1,
                 origin_ns: origin.0,
                 created_ns: now.0,
                 added_bytes: run.added_bytes,
-                problems: run.problems,
+                problems,
                 zones,
             };
             let bytes = serde_json::to_vec(&manifest).expect("a manifest is always serialisable");
@@ -143,65 +160,153 @@ struct Run<'a> {
     /// The maximum number of concurrent uploads.
     at_once: usize,
     added_bytes: u64,
+    /// The latest copy of each zone, and the number of damaged blobs that it lacks, by name.
+    copies: HashMap<String, ZoneBackup>,
+    missing: HashMap<String, usize>,
+}
+
+/// The result of exporting one cut.
+#[derive(Default)]
+struct Round {
+    zones: Vec<ZoneBackup>,
     problems: Vec<String>,
+    /// Whether another cut may give a better result.
+    is_worth_repeating: bool,
 }
 
 impl Run<'_> {
-    async fn all(
-        &mut self,
-        zones: Vec<SourceZone>,
-        previous: Option<&Manifest>,
-        last: Option<&Manifest>,
-    ) -> Result<Vec<ZoneBackup>> {
-        let mut done = Vec::new();
-        for zone in zones {
-            let last = last.and_then(|last| last.zone(&zone.name).ok());
-            let error = match self.zone_with_retries(&zone, last).await {
-                Ok(backup) => {
-                    done.push(backup);
+    fn reuse(&mut self, last: &Manifest) {
+        let is_stored =
+            |chunk: &ChunkName| chunk.blob().is_ok_and(|name| self.stored.contains(&name));
+        for copy in &last.zones {
+            let lacks_no_blob = last.problems.is_empty() || copy.zone.id_in_bucket.is_some();
+            if lacks_no_blob && copy.chunks.iter().all(is_stored) {
+                self.copies.insert(copy.zone.name.clone(), copy.clone());
+            }
+        }
+    }
+
+    async fn all(&mut self, previous: Option<&Manifest>) -> Result<Round> {
+        let (mut cuts, mut deferrals) = (0, 0);
+        loop {
+            let mut copied = BTreeMap::new();
+            for copy in self.copies.values() {
+                copied.extend(copy.id.clone().map(|id| (id, copy.revision)));
+            }
+            let destination = self.repository.name.clone();
+            let changed_max = (deferrals < DEFERRALS_MAX).then_some(PAUSED_ZONES_MAX);
+            let request = ask!(CutZones {
+                destination,
+                copied,
+                changed_max
+            });
+            let cut = self.source.cut(request).await?;
+            let round = self.round(&cut, previous).await;
+            let repeats = match &round {
+                Ok(_) if cut.is_deferred => {
+                    deferrals += 1;
                     continue;
                 }
-                Err(error) if zone.name == ROOT_ZONE => return Err(error),
+                Ok(round) => round.is_worth_repeating,
+                Err(error) => {
+                    [Kind::Conflict, Kind::LimitExceeded].contains(&error.kind())
+                        && self.pending.is_empty()
+                }
+            };
+            cuts += 1;
+            if !repeats || cuts == CUTS_MAX {
+                return round;
+            }
+            tokio::time::sleep(PAUSE * cuts).await;
+        }
+    }
+
+    async fn round(&mut self, cut: &ZoneCut, previous: Option<&Manifest>) -> Result<Round> {
+        let (mut round, mut listed) = (Round::default(), self.listed().await?);
+        if let Some(why) = &cut.problem {
+            round.problems.push(format!(
+                "the zones were saved one by one, so a change across zones may be incomplete: {why}"
+            ));
+        }
+        for part in &cut.zones {
+            let name = &part.name;
+            let error = match self.copy(part, listed.remove(name)).await {
+                Ok(copy) => {
+                    round.zones.push(copy);
+                    round.problems.extend(self.missing.get(name).map(|missing| format!(
+"damaged blobs left out of the backup of zone {name}: {missing}; run `nexus \
+                             verify` to list the affected files")));
+                    continue;
+                }
+                Err(error) if name == ROOT_ZONE => return Err(error),
                 Err(error) => error,
             };
             // These two calls fail if the fault lies with the destination or the whole node rather
             // than with this zone.
             self.flush().await?;
-            let listed = self.source.zones().await?;
-            if listed.iter().any(|listed| listed.name == zone.name) {
-                let earlier = previous.and_then(|previous| previous.zone(&zone.name).ok());
-                let outcome = earlier.map_or("is left out", |_| "keeps its previous backup");
-                let problem = format!("zone {} cannot be read and {outcome}: {error}", zone.name);
-                self.problems.push(problem);
-                done.extend(earlier.cloned());
+            self.source.origin().await?;
+            round.is_worth_repeating |= part.problem.is_none() && error.kind() != Kind::Corrupt;
+            let earlier = previous.and_then(|previous| previous.zone(name).ok());
+            let outcome = earlier.map_or("is left out", |_| "keeps its previous backup");
+            round
+                .problems
+                .push(format!("zone {name} cannot be read and {outcome}: {error}"));
+            round.zones.extend(earlier.cloned());
+        }
+        // Until the manifest is written, nothing keeps the contents of a destroyed zone in the bucket.
+        let listed = self.listed().await?;
+        for ZoneBackup { zone, .. } in &round.zones {
+            let now = listed.get(&zone.name);
+            if zone.id_in_bucket.is_some()
+                && now.is_none_or(|now| now.id_in_bucket != zone.id_in_bucket)
+            {
+                round.is_worth_repeating = true;
+                round
+                    .problems
+                    .push(gone().with("zone", &zone.name).to_string());
             }
         }
-        Ok(done)
+        Ok(round)
     }
 
-    async fn zone_with_retries(
+    async fn listed(&self) -> Result<HashMap<String, SourceZone>> {
+        let zones = self.source.zones().await?.into_iter();
+        Ok(zones.map(|zone| (zone.name.clone(), zone)).collect())
+    }
+
+    /// Returns the copy of a zone at a cut, and exports the zone if there is none yet.
+    async fn copy(&mut self, part: &ZoneInCut, zone: Option<SourceZone>) -> Result<ZoneBackup> {
+        let zone = zone.ok_or_else(gone)?;
+        if let Some(problem) = &part.problem {
+            return Err(Error::unavailable(problem.clone()));
+        }
+        let copy = match self.copies.remove(&part.name) {
+            Some(copy) if copy.zone.id_in_bucket != zone.id_in_bucket && part.is_copied => {
+                return Err(gone());
+            }
+            Some(copy) if part.is_copied => copy,
+            earlier => self.export(&zone, part, earlier).await?,
+        };
+        let copy = ZoneBackup { zone, ..copy };
+        self.copies.insert(part.name.clone(), copy.clone());
+        Ok(copy)
+    }
+
+    async fn export(
         &mut self,
         zone: &SourceZone,
-        last: Option<&ZoneBackup>,
+        part: &ZoneInCut,
+        earlier: Option<ZoneBackup>,
     ) -> Result<ZoneBackup> {
-        let may_pass =
-            |error: &Error| [Kind::Conflict, Kind::LimitExceeded].contains(&error.kind());
-        for attempt in 1..TRIES_MAX {
-            match self.zone(zone, last).await {
-                Err(error) if may_pass(&error) => tokio::time::sleep(PAUSE * attempt).await,
-                done => return done,
-            }
-        }
-        self.zone(zone, last).await
-    }
-
-    async fn zone(&mut self, zone: &SourceZone, last: Option<&ZoneBackup>) -> Result<ZoneBackup> {
-        let export = input(self.source.export(zone).await?);
+        let export = input(self.source.export(zone, part.cut.clone()).await?);
         let mut archive = of_stream(Reader::begin(export).await)?;
-        let header = archive.header().clone();
-        if let Some(last) = last.filter(|last| self.is_current(last, zone, &header)) {
-            return Ok(last.clone());
+        let (header, id) = (archive.header().clone(), Some(part.id.clone()));
+        if let Some(same) =
+            earlier.filter(|it| it.id == id && it.revision == header.revision_number)
+        {
+            return Ok(same);
         }
+        self.missing.remove(&zone.name);
         let (mut chunker, mut chunks, mut wanted) = (Chunker::default(), Vec::new(), Vec::new());
         while let Some(Block::Rows(rows)) = of_stream(archive.next().await)? {
             for row in rows {
@@ -229,22 +334,13 @@ impl Run<'_> {
         Ok(ZoneBackup {
             zone: zone.clone(),
             revision: header.revision_number,
+            id,
             hash: header.hash,
             created_ns: header.created_ns,
             program: header.program,
             site: header.site,
             chunks,
         })
-    }
-
-    fn is_current(&self, last: &ZoneBackup, zone: &SourceZone, header: &Header) -> bool {
-        let is_stored =
-            |chunk: &ChunkName| chunk.blob().is_ok_and(|name| self.stored.contains(&name));
-        // Only the id distinguishes a zone from an earlier zone of the same name.
-        zone.id_in_bucket.is_some()
-            && last.zone == *zone
-            && last.revision == header.revision_number
-            && last.chunks.iter().all(is_stored)
     }
 
     async fn chunk(&mut self, rows: Vec<Entry>) -> Result<ChunkName> {
@@ -282,11 +378,7 @@ impl Run<'_> {
             }
         }
         if missing > 0 {
-            self.problems.push(format!(
-                "damaged blobs left out of the backup of zone {}: {missing}; run `nexus \
-                 verify` to list the affected files",
-                zone.name
-            ));
+            self.missing.insert(zone.name.clone(), missing);
         }
         Ok(())
     }
@@ -330,4 +422,8 @@ impl Run<'_> {
             .try_collect()
             .await
     }
+}
+
+fn gone() -> Error {
+    Error::conflict("the zone was destroyed or replaced during the backup; back up again")
 }

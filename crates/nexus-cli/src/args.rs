@@ -5,12 +5,12 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::commands::{
-    agents, archive, cluster, completions, conflicts, console, context, copy, credentials, cursors,
-    delegate, deleted, diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log,
-    maintenance, mcp, memories, metadata, models, mount, mount_store, names, passages, playbooks,
-    profile, quotas, read, records, refusals, relations, restore, retention, runs, search,
-    sessions, sharing, skills, snapshot, sql, subscriptions, trajectories, undo, uploads, users,
-    watch, workflow, workspace, write, zone,
+    agents, archive, audit, cluster, completions, conflicts, console, context, copy, credentials,
+    cursors, delegate, deleted, diff, edit, grep, history, hooks, keys, lineage, links, list, lock,
+    log, maintenance, mcp, memories, metadata, models, mount, mount_store, names, passages,
+    playbooks, profile, quotas, read, records, refusals, relations, restore, retention, runs,
+    search, sessions, sharing, skills, snapshot, sql, subscriptions, trajectories, undo, uploads,
+    users, watch, workflow, workspace, write, zone,
 };
 use crate::connection::Connection;
 
@@ -249,6 +249,8 @@ commands! {
     /// Show the requests that the node denied
     #[command(alias = "refusal")]
     Refusals(refusals::Refusals),
+    /// Record who reads the files of a directory
+    Audit(audit::Audit),
     /// Manage user accounts
     #[command(alias = "user")]
     Users(users::Users),

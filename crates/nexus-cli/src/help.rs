@@ -50,7 +50,7 @@ const TOPICS: [Topic; 8] = [
         name: "sharing",
         heading: "Sharing and access",
         everyday: "share keys",
-        others: "unshare restrict who why groups links delegate s3 users agents relations refusals",
+        others: "unshare restrict who why groups links delegate s3 users agents relations refusals audit",
     },
     Topic {
         name: "knowledge",

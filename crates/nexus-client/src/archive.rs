@@ -30,9 +30,22 @@ impl Client {
     /// Returns `PermissionDenied` if the key lacks admin rights or is confined to a prefix, and
     /// `LimitExceeded` if too many exports are in progress.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
-        let begin = Part::Begin(ExportBegin {
-            secrets: options.secrets,
-        });
+        self.export_cut(options, None).await
+    }
+
+    /// Like [`export_zone`](Self::export_zone), but given a [cut](nexus_api::CutZones), exports the
+    /// state that it holds.
+    ///
+    /// # Errors
+    ///
+    /// Also returns `Conflict` if the state is no longer held.
+    pub async fn export_cut(
+        &self,
+        options: ExportOptions,
+        cut: Option<String>,
+    ) -> Result<ByteStream> {
+        let secrets = options.secrets;
+        let begin = Part::Begin(ExportBegin { secrets, cut });
         self.export(stream::iter([request(begin)]).boxed()).await
     }
 

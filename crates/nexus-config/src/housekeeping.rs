@@ -27,7 +27,7 @@ fn rate(text: &str) -> Result<NonZeroU64, &'static str> {
         .ok_or("the rate must not be 0; to stop scrubs, set scrub.every to off")
 }
 
-fn long_interval(text: &str) -> Result<Option<Duration>, &'static str> {
+pub(super) fn long_interval(text: &str) -> Result<Option<Duration>, &'static str> {
     const DAY: u64 = 24 * 60 * 60;
     match values::scaled(text, &[("s", 1), ("m", 60), ("h", 60 * 60), ("d", DAY)], 0) {
         Some(seconds @ 1..) if seconds <= 365 * DAY => Ok(Some(Duration::from_secs(seconds))),

@@ -1,41 +1,17 @@
-//! Reads a secret from a file, an environment variable or a command, so that settings never contain
-//! the secret itself.
+//! The settings that name the source of a secret.
 
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
-
+pub use nexus_encryption::KeySource;
 use nexus_kernel::{Error, Result};
 
 use super::RawConfig;
 use super::settings::Setting;
 
-/// The source from which a secret is read.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum KeySource {
-    /// A file that contains the secret.
-    File(PathBuf),
-    /// An environment variable that contains the secret.
-    Variable(String),
-    /// A command line for `sh` that prints the secret.
-    Command(String),
-}
-
-impl KeySource {
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        match text.split_once(':')? {
-            ("file", path) => Some(Self::File(path.into())),
-            ("env", name) => Some(Self::Variable(name.into())),
-            ("command", line) => Some(Self::Command(line.into())),
-            _ => None,
-        }
-    }
-
+impl RawConfig {
     /// Parses a setting as the source of a secret. The error omits the value, which may be the
     /// secret itself.
-    pub(super) fn of(raw: &RawConfig, setting: &Setting) -> Result<Option<Self>> {
-        let (text, by) = raw.text(setting);
-        match Self::parse(text) {
+    pub(super) fn key_source(&self, setting: &Setting) -> Result<Option<KeySource>> {
+        let (text, by) = self.text(setting);
+        match KeySource::parse(text) {
             None if !text.is_empty() => Err(Error::invalid(
                 "expected the source of the secret, not the secret itself: file:PATH, \
                  env:VARIABLE or command:LINE",
@@ -44,39 +20,5 @@ impl KeySource {
             .with("from", by)),
             source => Ok(source),
         }
-    }
-
-    /// Reads the secret. Blocks while a command runs.
-    pub fn read(&self) -> Result<String> {
-        let read = match self {
-            Self::File(path) => {
-                std::fs::read_to_string(path).map_err(|why| format!("{}: {why}", path.display()))
-            }
-            Self::Variable(name) => std::env::var_os(name)
-                .and_then(|value| value.into_string().ok())
-                .ok_or_else(|| format!("{name} is not set")),
-            Self::Command(line) => output_of(line),
-        };
-        let text = read.map_err(|why| {
-            Error::invalid(
-                "cannot read a secret from its configured source, which must provide \
-                 UTF-8 text",
-            )
-            .with("cause", why)
-        })?;
-        Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
-    }
-}
-
-fn output_of(line: &str) -> Result<String, String> {
-    let output = Command::new("/bin/sh")
-        .args(["-c", line])
-        .stderr(Stdio::inherit())
-        .output();
-    match output.map_err(|why| why.to_string())? {
-        output if output.status.success() => {
-            String::from_utf8(output.stdout).map_err(|_| "the command's output is not UTF-8".into())
-        }
-        output => Err(format!("the command failed with {}", output.status)),
     }
 }

@@ -21,6 +21,7 @@ pub use raw::{RawConfig, Sources};
 pub use values::some_time;
 
 mod buffers;
+pub mod copies;
 mod housekeeping;
 mod key_source;
 mod master_keys;
@@ -75,6 +76,8 @@ pub struct Config {
     pub object_cache: CacheConfig,
     /// Whether contents that were adopted with a bucket are protected from deletion.
     pub keeps_adopted: bool,
+    /// How long a bucket keeps the deleted contents of zones in PostgreSQL.
+    pub recovery_window: Option<Duration>,
     /// Whether the zone's metastore is empty, in which case any contents in its bucket belong to
     /// metadata that was lost.
     #[doc(hidden)]
@@ -299,6 +302,7 @@ impl Config {
             objects_from: raw.read(&set::OBJECT_STORE_FROM, values::maybe_store)?,
             object_cache: cache(raw)?,
             keeps_adopted: raw.read(&set::OBJECT_KEEP_ADOPTED, values::boolean)?,
+            recovery_window: raw.read(&set::OBJECT_RECOVERY_WINDOW, housekeeping::long_interval)?,
             lacks_metadata: false,
             read_only: raw.read(&set::READ_ONLY, values::boolean)?,
             backup_every: raw.read(&set::BACKUP_EVERY, values::maybe_interval)?,
@@ -314,7 +318,7 @@ impl Config {
             cache_store: raw.read(&set::CACHE_STORE, values::cache_store)?,
             mountable: raw.read(&set::MOUNTABLE, values::words)?,
             oauth_apps: oauth_apps::read(raw)?,
-            master_key: KeySource::of(raw, &set::MASTER_KEY)?,
+            master_key: raw.key_source(&set::MASTER_KEY)?,
             master_key_cache: master_keys::MasterKeyCache::default(),
             public_url: raw.read(&set::PUBLIC_URL, values::maybe_url)?,
             origins: raw.read(&set::CORS_ORIGINS, values::origins)?,
@@ -401,7 +405,7 @@ fn provider(raw: &RawConfig) -> Result<Option<ProviderConfig>> {
         (Some(issuer), Some(client_id), Some(url)) => Ok(Some(ProviderConfig {
             issuer,
             client_id,
-            client_secret: KeySource::of(raw, &set::OIDC_CLIENT_SECRET)?,
+            client_secret: raw.key_source(&set::OIDC_CLIENT_SECRET)?,
             redirect_uri: format!("{url}/auth/callback"),
             audience: given(&set::OIDC_AUDIENCE),
         })),

@@ -38,7 +38,7 @@ pub(super) fn read(raw: &RawConfig) -> Result<Vec<OAuthAppConfig>> {
         apps.push(OAuthAppConfig {
             provider,
             client_id: raw.text(id).0.to_owned(),
-            client_secret: KeySource::of(raw, secret)?,
+            client_secret: raw.key_source(secret)?,
             endpoint: raw.read(endpoint, origin)?,
         });
     }

@@ -79,7 +79,7 @@ fn endpoint(raw: &RawConfig, [url, model, key]: [&Setting; 3]) -> Result<Option<
         (url, model) => Ok(Some(EndpointConfig {
             url: url.to_owned(),
             model: model.to_owned(),
-            key: KeySource::of(raw, key)?,
+            key: raw.key_source(key)?,
         })),
     }
 }

@@ -110,13 +110,16 @@ settings! {
     /// are protected from deletion. Starting once with false lets garbage collection delete those
     /// that this node's metadata does not refer to.
     OBJECT_KEEP_ADOPTED: "object_keep_adopted" = "true";
+    /// How long a bucket keeps the deleted contents of zones in PostgreSQL, so that the database
+    /// can be restored to an earlier time: from 1s to 365d, or off. Erasure overrides it.
+    OBJECT_RECOVERY_WINDOW: "object_recovery_window" = "7d";
     /// Whether the node rejects all changes. A read-only node reads its bucket without owning it,
     /// so it can open a copy of a data folder while the original node is running.
     READ_ONLY: "read_only" = "false";
-    /// The interval between automatic backups of the metadata to the bucket, from 1s to 24h, or
+    /// The interval between automatic backups to the bucket, from 1s to 24h, or
     /// off. It applies only when `object_store` is a bucket.
     BACKUP_EVERY: "backup.every" = "5m";
-    /// The number of automatic metadata backups to keep in the bucket. File contents stay in the
+    /// The number of automatic backups to keep in the bucket. File contents stay in the
     /// bucket for as long as a backup refers to them.
     BACKUP_KEEP: "backup.keep" = "12";
     /// The database that holds the tables for `nexus sql`: sqlite:FILE,

@@ -7,6 +7,11 @@ import { test } from "./support/test.js";
 const node = await new Node().start(JSON.parse(process.env.SETTINGS));
 const page = await openConsole(node);
 
+test("a healthy node lists no problems", async () => {
+  await page.visit("health");
+  await page.see("No problems");
+});
+
 test("a quota is set, applies and is removed", async () => {
   await node.write({ "/a/file": "x" });
   await page.visit("usage/a");

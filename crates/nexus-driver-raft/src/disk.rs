@@ -49,6 +49,11 @@ pub trait Disk: Send + Sync + 'static {
             "this member cannot store a new key; implement `Disk::store_credentials`",
         ))
     }
+
+    /// Returns whether the group that is founded on a zone's existing rows begins in async mode.
+    fn begins_async(&self, _zone: &str) -> bool {
+        false
+    }
 }
 
 /// The stores of one zone on one member.

@@ -84,7 +84,11 @@ pub(crate) async fn begin(disk: &dyn Disk, zone: &str, mut head: Head) -> Result
             position.encode_to_vec().into(),
         )];
         // The rows may have belonged to another group.
-        ops.extend([MODE, PERIOD, FAILOVERS].map(|key| Op::Delete(key.into())));
+        ops.extend([PERIOD, FAILOVERS].map(|key| Op::Delete(key.into())));
+        ops.push(match disk.begins_async(zone) {
+            true => Op::Put(MODE.into(), Bytes::new()),
+            false => Op::Delete(MODE.into()),
+        });
         rows.commit(Txn {
             ops,
             ..Txn::default()

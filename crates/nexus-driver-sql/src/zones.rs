@@ -37,6 +37,7 @@ mod position;
 mod readers;
 mod reads;
 mod restoring;
+mod rollback;
 mod rows;
 mod statement;
 mod transaction;
@@ -87,7 +88,8 @@ impl ZoneDatabase {
 
     /// Like [`take`](Self::take), but refuses a database that has lost commits, as after a failover
     /// to a replica that was behind. The file `position` records how far the database had come at
-    /// this node's last commit or last call. Deleting the file accepts the loss.
+    /// this node's last commit or last call. Deleting the file accepts the loss. If commits may
+    /// have been lost, the revisions of all zones skip ahead.
     ///
     /// # Errors
     ///
@@ -110,6 +112,8 @@ impl ZoneDatabase {
         if let Some(path) = position {
             file = PositionFile::open(path).await?;
             match &mut file {
+                // The file must stay empty until the revisions have been skipped.
+                Some(file) if is_ours && file.is_empty() => {}
                 Some(file) => file.compare(&mut session).await?,
                 None if is_ours => {
                     return Err(error::position_in_use().with("file", path.display()));
@@ -123,6 +127,12 @@ impl ZoneDatabase {
             return Ok(None);
         }
         create_tables(&mut session).await?;
+        if let Some(file) = &mut file {
+            rollback::skip_if_in_doubt(&mut session, file.evidence())
+                .await
+                .map_err(failed)?;
+            file.compare(&mut session).await?;
+        }
         let term = position::begin_term(&mut session).await.map_err(failed)?;
         let readers = Arc::new(Readers::new(address, server, READERS_MAX));
         let writer = Writer::start(session, term, file, Arc::clone(&readers));
@@ -154,6 +164,17 @@ impl ZoneDatabase {
         let began = Instant::now();
         session.ping().await.map_err(failed)?;
         Ok(began.elapsed())
+    }
+
+    /// Returns whether a node has ever used the database. It takes no lock, and writes nothing.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`take`](Self::take).
+    pub async fn is_used(address: &str) -> Result<bool> {
+        let mut session = connect(&parsed(address)?).await?;
+        let find = query_scalar("SELECT to_regclass('nexus_store_zones') IS NOT NULL");
+        find.fetch_one(&mut session).await.map_err(failed)
     }
 
     /// Returns the stores of a zone, and creates empty ones if the zone is new. Stores that were

@@ -23,9 +23,8 @@
 //!
 //! [`MovingStore`] (`moving.rs`) is independent of the rest. It presents two stores as one while
 //! the blobs of the old store are moved to the new store. `shared.rs`, which is internal to Nexus,
-//! is independent too. It keeps the blobs of a cluster or a database in a bucket. `encrypted.rs`,
-//! also internal, encrypts a bucket below either kind of store, and `disk_cache.rs` is a read cache
-//! above any store.
+//! is independent too. It keeps the blobs of a cluster or a database in a bucket. `disk_cache.rs`,
+//! also internal, is a read cache above any store.
 //!
 //! **Crash recovery.** No put is acknowledged on the basis of a pack until the pack is durably in
 //! the index. A pack that is missing from the index therefore holds no data that is needed, even if
@@ -38,7 +37,6 @@ mod backlog;
 mod config;
 mod disk_cache;
 mod driver;
-mod encrypted;
 mod error;
 mod fencing;
 mod index;
@@ -59,11 +57,9 @@ pub use config::{Acknowledge, TieredConfig};
 #[doc(hidden)]
 pub use disk_cache::{DiskCache, DiskCacheConfig};
 pub use driver::{TieredStats, TieredStore};
-#[doc(hidden)]
-pub use encrypted::{EncryptedStore, EncryptionConfig, check_not_encrypted};
 pub use moving::{Moved, MovingStore};
 #[doc(hidden)]
-pub use shared::{SharedBucket, SharedConfig};
+pub use shared::{HasZone, RecoveryWindow, SharedBucket, SharedConfig};
 
 #[cfg(test)]
 mod tests;

@@ -24,6 +24,7 @@ mod epoch;
 mod error;
 mod index;
 mod objects;
+mod recovery;
 mod store;
 mod sweep;
 
@@ -32,6 +33,7 @@ use epoch::Epoch;
 use index::Index;
 pub(crate) use objects::MARK_PREFIX;
 use objects::Objects;
+pub use recovery::{HasZone, RecoveryWindow};
 use store::SharedStore;
 
 /// How long a new leader waits for a bucket that is already in use, before it serves without it.
@@ -64,6 +66,7 @@ pub struct SharedConfig {
 #[derive(nexus_macros::SendSync)]
 pub struct SharedBucket {
     config: SharedConfig,
+    recovery: Option<RecoveryWindow>,
     connected: OnceCell<Arc<dyn ObjectStore>>,
     /// The root zone, while this node may change it.
     root: parking_lot::Mutex<Weak<Zone>>,
@@ -103,8 +106,15 @@ impl SharedBucket {
     /// Creates the handle without contacting the bucket.
     #[must_use]
     pub fn new(config: SharedConfig) -> Arc<Self> {
+        Self::with_recovery(config, None)
+    }
+
+    /// Like [`new`](Self::new), for zones whose metastore can be restored to an earlier time.
+    #[must_use]
+    pub fn with_recovery(config: SharedConfig, recovery: Option<RecoveryWindow>) -> Arc<Self> {
         Arc::new(Self {
             config,
+            recovery,
             connected: OnceCell::new(),
             root: parking_lot::Mutex::default(),
             counts: Counts::default(),
@@ -133,7 +143,9 @@ impl SharedBucket {
         if is_root && !is_read_only {
             zone.open_root(exists, is_bound).await?;
             *self.root.lock() = Arc::downgrade(&zone);
-        } else if is_bound && self.config.adopt && !is_read_only {
+        } else if !is_read_only
+            && (is_bound && self.config.adopt || exists && zone.may_have_lost_binding())
+        {
             zone.epoch().await?;
         }
         let background: Arc<dyn Managed> = Arc::new(Background::start(&zone));
@@ -141,7 +153,7 @@ impl SharedBucket {
         Ok((store, background))
     }
 
-    /// Deletes the objects of a zone whose destruction is committed.
+    /// Deletes the objects of a zone whose destruction is committed, after any recovery window.
     ///
     /// # Errors
     ///
@@ -152,7 +164,10 @@ impl SharedBucket {
         if let Some(root) = root {
             root.check_writer(&*root.epoch().await?).await?;
         }
-        sweep::destroy(&self, id).await
+        match self.window() {
+            Some(_) => recovery::retire(&self, id).await,
+            None => sweep::destroy(&self, id).await,
+        }
     }
 
     /// Returns this node's counters, for all zones together.

@@ -9,14 +9,19 @@
 //! | `mounts` | Zones that appear in the trees of other zones |
 //! | `sites` | Consistency modes, and zones that have copies at several sites |
 //! | `transactions` | Batches and renames that are atomic across zones |
-//! | `transport` | Calls to other members and clusters, for all three |
+//! | `departures` | Ending a person's access in all zones |
+//! | `transport` | Calls to other members and clusters, for all of these |
+//! | `incarnations`, `restoring` | Telling a node from its restored or copied twins |
 //! | `records`, `state`, `site`, `serving` | What a zone stores about them, and where its requests enter |
 #![deny(missing_docs)]
 
+mod departures;
+mod incarnations;
 #[cfg(test)]
 mod model;
 mod mounts;
 mod records;
+mod restoring;
 mod serving;
 mod site;
 mod sites;
@@ -24,6 +29,8 @@ mod state;
 mod transactions;
 mod transport;
 
+pub use departures::{Extent, valid_shares};
+pub use incarnations::INCARNATION_HEADER;
 pub use mounts::hooks::HookSender;
 pub use mounts::itinerary::Itinerary;
 pub use mounts::links::LinkedTree;
@@ -31,16 +38,19 @@ pub use mounts::router::upload_state;
 pub use mounts::rules::{Parent, Subzone};
 pub use mounts::sub_agents::add_sub_agents;
 pub use mounts::tree_watch::watch_tree;
+pub use restoring::prepare_restored;
 pub use site::{
     Feature, InheritableRules, Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite,
     is_root_administrator,
 };
 pub use sites::is_site_credential;
 pub use sites::mechanisms;
+pub use sites::runtime::ASYNC;
 pub use state::{Federation, NewRouter, keep_revocations, session};
 pub use transactions::BatchPart;
+pub use transactions::backup::BackupCut;
 pub use transport::claim::GUEST_HEADER;
 pub use transport::invitation::is_peer_credential;
 pub use transport::member::{MEMBER_CALLER_HEADER, member_caller};
-pub use transport::messages::ErasePart;
+pub use transport::messages::{ErasePart, Replaced};
 pub use transport::sent::SentPrincipal;

@@ -9,6 +9,7 @@
 //! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
 //! | `rules`, `inheritance`, `adopting` | Subzones, which follow the rules above them |
 //! | `removal`, `grants` | How the mount point of a subzone is removed, and who sees it |
+//! | `replacing` | What a restored zone keeps of the zone that it replaces |
 //! | `forking` | Forks and merges that include subzones |
 //! | `quotas`, `accounts`, `retention` | The limits that subzones share with the zones above them |
 //! | `managing`, `topology`, `lease` | How zones agree on a change of mounts |
@@ -42,8 +43,10 @@ pub(crate) mod moves;
 pub(crate) mod names;
 pub(crate) mod placement;
 pub(crate) mod quotas;
+pub(crate) mod read_audit;
 pub(crate) mod reconciling;
 pub(crate) mod removal;
+pub(crate) mod replacing;
 pub(crate) mod retention;
 pub(crate) mod root_space;
 pub(crate) mod router;

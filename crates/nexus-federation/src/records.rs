@@ -12,6 +12,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::incarnations::Known;
+
 /// A mount, as the zone that contains the mount point records it. The row is named by `ino`.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct MountRecord {
@@ -203,6 +205,8 @@ pub(crate) struct Address {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct PeerKey {
     pub secret_hash: String,
+    #[serde(default)]
+    pub incarnations: Known,
 }
 
 /// Marks a user or agent as having a composed root, even one without mounts. The row is named by

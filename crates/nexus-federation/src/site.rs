@@ -1,5 +1,6 @@
 //! [`Site`], a zone as one part of a tree of zones, and [`Node`], through which it finds the others.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -11,6 +12,7 @@ use nexus_dispatch::Dispatcher;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, PrincipalKind};
+use nexus_services::identity::People;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -167,6 +169,21 @@ pub trait Node: Send + Sync + 'static {
     /// Tells the automation of that zone that a mounted zone has changed. Returns whether any was asleep.
     fn wake_automation(&self, _changed: String) -> bool {
         false
+    }
+
+    /// Returns the users of that zone.
+    fn people(&self) -> Result<&People> {
+        Err(Error::unsupported("this server has no users; use keys"))
+    }
+
+    /// Ends the links, sandboxes and automation that `actors` have in that zone, and describes them.
+    async fn end_services_of(
+        &self,
+        _who: &Context,
+        _actors: &BTreeSet<String>,
+        _dry_run: bool,
+    ) -> Result<Vec<String>> {
+        Ok(Vec::new())
     }
 
     /// Returns whether that zone is stored in a Raft group or a database.

@@ -14,6 +14,7 @@ use nexus_services::sharing::Shares;
 use nexus_services::vault::{StoredSecret, Vault};
 use parking_lot::{Mutex, RwLock};
 
+use crate::incarnations::Incarnation;
 use crate::mounts::accounts::Accounts;
 use crate::mounts::rules::Inheritance;
 use crate::mounts::topology::Topology;
@@ -22,7 +23,7 @@ use crate::records::{
 };
 use crate::sites::group::Group;
 use crate::sites::runtime::Sites;
-use crate::transactions::hold::CurrentCut;
+use crate::transactions::hold::{CurrentCut, HeldStates};
 
 /// Creates an empty routing table, for a composed root.
 pub type NewRouter = fn() -> Arc<dyn VfsRouter>;
@@ -41,6 +42,11 @@ pub struct Federation {
     pub(crate) is_confined: bool,
     /// Whether this is a follower's copy of the zone.
     pub(crate) is_read_only: bool,
+    /// Whether the node was restored as a copy, which has no contact with sites and peers.
+    pub(crate) is_copy: bool,
+    /// Where the zone is open, and its incarnation there once that has been used.
+    pub(crate) place: String,
+    pub(crate) incarnation: tokio::sync::Mutex<Option<Incarnation>>,
     pub(crate) zone: Zone,
     pub(crate) shares: Arc<Shares>,
     pub(crate) keys: Arc<dyn KeyService>,
@@ -67,6 +73,7 @@ pub struct Federation {
     /// so it would otherwise miss the new one.
     pub(crate) snapshot_changes: tokio::sync::RwLock<()>,
     pub(crate) cut: CurrentCut,
+    pub(crate) held_states: HeldStates,
     /// Held by the one SQL query that has the rows of mounted zones in memory.
     pub(crate) sql_turn: tokio::sync::Mutex<()>,
     /// The number of operations that a move of the zone would interrupt.
@@ -114,12 +121,16 @@ impl Federation {
         new_router: NewRouter,
     ) -> Result<Self> {
         let settings = &*parts.settings;
+        let inheritance = Inheritance::open(&zone, settings).await?;
         let state = Self {
             name: parts.zone.clone(),
             joined_as: None,
             leads_sites: None,
             is_confined: false,
             is_read_only: false,
+            is_copy: false,
+            place: String::new(),
+            incarnation: tokio::sync::Mutex::default(),
             zone,
             shares,
             keys,
@@ -131,7 +142,7 @@ impl Federation {
             peer_keys: Register::open(settings).await?,
             roots: Register::open(settings).await?,
             location: Register::open(settings).await?,
-            inheritance: Inheritance::open(settings).await?,
+            inheritance,
             accounts: Accounts::open(settings).await?,
             sites: Sites::open(&parts.zone, settings).await?,
             vault: None,
@@ -141,6 +152,7 @@ impl Federation {
             splits: AtomicUsize::new(0),
             snapshot_changes: tokio::sync::RwLock::default(),
             cut: CurrentCut::default(),
+            held_states: HeldStates::default(),
             sql_turn: tokio::sync::Mutex::default(),
             busy: AtomicUsize::new(0),
             has_reconciled: AtomicBool::new(false),
@@ -231,11 +243,13 @@ impl Federation {
         !self.zone.mount_points().is_empty()
     }
 
-    /// Returns whether a mount, or a split from or into this zone, is in progress. Moving the zone
+    /// Returns whether a mount, a backup, or a split from or into this zone, is in progress. Moving the zone
     /// now is safe, but makes that operation fail.
     #[must_use]
     pub fn is_busy(&self) -> bool {
-        self.busy.load(Ordering::Acquire) > 0 || self.topology.is_locked()
+        self.busy.load(Ordering::Acquire) > 0
+            || self.topology.is_locked()
+            || !self.held_states.is_empty()
     }
 
     pub(crate) fn mark_busy(&self) -> Busy<'_> {
@@ -325,6 +339,11 @@ impl Federation {
     }
 
     fn protect(&self, mount: &MountRecord) {
+        if let Some(split) = mount.split {
+            self.zone
+                .mount_points()
+                .insert_split(split.former, mount.ino);
+        }
         match mount.is_ended || mount.root.is_some() {
             true => self.zone.mount_points().remove(mount.ino),
             false if mount.is_subzone() => self.zone.mount_points().insert_subzone(mount.ino),
@@ -401,6 +420,11 @@ impl Federation {
     /// Returns 128 random bits in hexadecimal.
     pub(crate) fn random(&self) -> String {
         format!("{:032x}", self.entropy.id())
+    }
+
+    /// Returns a random number other than 0.
+    pub(crate) fn random_number(&self) -> u64 {
+        (self.entropy.id() as u64).max(1)
     }
 
     pub(crate) fn files(&self, who: &Context) -> Session {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::transport::sent::Proto;
 
+pub(crate) mod backup;
 mod coordinator;
 pub(crate) mod cut;
 pub(crate) mod hold;
@@ -82,6 +83,8 @@ pub(crate) enum TransactionCall {
     Outcome { id: String, participant: String },
     /// Takes the zone through a step of a cut between transactions.
     Cut { id: String, step: CutStep },
+    /// Concerns the state that the zone holds for a backup.
+    Backup { cut: String, step: BackupStep },
 }
 
 impl Operation for LocateZones {
@@ -142,4 +145,16 @@ pub(crate) enum CutStep {
     PauseIfIdle,
     Pause,
     Resume,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum BackupStep {
+    /// Returns the zone's revision, unless it holds a prepared part.
+    Revision,
+    /// Does whatever is slow before any zone pauses.
+    Prepare,
+    /// Holds the state of the paused zone.
+    Capture,
+    Renew,
+    Release,
 }

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 mod export;
 mod import;
+mod origin;
 mod rows;
 
-pub use export::{EXPORTS_MAX, ExportOptions};
+pub use export::{EXPORTS_MAX, ExportOptions, HeldState};
 pub use import::Imported;
 pub use rows::is_well_formed_row;
 

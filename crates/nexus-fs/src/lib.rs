@@ -86,7 +86,7 @@ pub use nexus_tree::time;
 
 #[doc(hidden)]
 pub use archive::is_well_formed_row;
-pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
+pub use archive::{EXPORTS_MAX, ExportOptions, HeldState, Imported};
 pub use checkpoint::Checkpoint;
 #[doc(hidden)]
 pub use cleanup::erase::{
@@ -163,13 +163,15 @@ pub use mounts::mount_points::MountPoint;
 pub use mounts::outages;
 pub use mounts::split::{PausedSplit, Split};
 pub use nexus_api::{QuotaKind, QuotaUse};
-pub use nexus_tree::intercept::{Intent, Interceptor};
+pub use nexus_tree::intercept::{BULK_READ, Intent, Interceptor};
 pub use nexus_tree::mounts::MountPoints;
 #[doc(hidden)]
 pub use nexus_tree::mounts::{Authors, MountedFiles};
 pub use nexus_tree::quota::{DerivedData, Measure, Meter};
 #[doc(hidden)]
 pub use nexus_tree::quota::{Load, allowances};
+#[doc(hidden)]
+pub use nexus_tree::read_log::Rule as ReadAuditRule;
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
 pub use services::progress_records::{ProgressEdits, ProgressRecords};

@@ -10,7 +10,7 @@ use nexus_service_api::{Action, Context, Fence};
 use nexus_tree::journal::Note;
 use nexus_tree::receipts::Receipt;
 
-use crate::caller::Caller;
+use crate::caller::{Caller, ReadKind};
 use crate::shared::Shared;
 use crate::types::{At, Ino};
 use crate::view::View;
@@ -27,6 +27,8 @@ pub struct Session {
     pub(crate) zone: Arc<Shared>,
     pub(crate) receipt: Option<Arc<Receipt>>,
     pub(crate) note: Option<Arc<Note>>,
+    /// What hooks and the record of reads are told about a read by path.
+    pub(crate) reads_as: ReadKind,
 }
 
 #[compile_once]
@@ -42,6 +44,7 @@ impl Session {
             zone: Arc::clone(zone),
             receipt: None,
             note: None,
+            reads_as: ReadKind::Read,
         }
     }
 
@@ -79,6 +82,16 @@ impl Session {
         let mut session = self.clone();
         session.caller.distrusts_links = true;
         session
+    }
+
+    /// Returns a `Session` for the same caller whose reads count as those of a search.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn searching(&self) -> Self {
+        Self {
+            reads_as: ReadKind::Search,
+            ..self.clone()
+        }
     }
 
     /// Returns the timestamp that a change made now would get.

@@ -34,6 +34,10 @@ pub(crate) struct Shared {
     pub file_locks: FileLocks,
     pub retention: RetentionInMemory,
     pub quota_locks: QuotaLocks,
+    /// Held while the rules of the record of reads change.
+    pub changing_audits: tokio::sync::Mutex<()>,
+    /// Why those rules could not all be loaded.
+    pub damaged_audits: OnceLock<String>,
     /// Limits the number of concurrent exports.
     pub exports: Arc<Semaphore>,
     /// The name under which this site joined the zone, which exports record.

@@ -35,6 +35,7 @@ use crate::mounts::attached::registry::all_mounts;
 use crate::services::locator::Locator;
 use crate::services::progress_records::ProgressRecords;
 use crate::services::projection::Projection;
+use crate::services::read_audit;
 use crate::services::settings::ZoneSettings;
 use crate::session::Session;
 use crate::shared::Shared;
@@ -114,6 +115,8 @@ impl Zone {
         shared.look_for_run_forks().await?;
         handles::remove_orphans(&shared.tree).await?;
         crate::files::quotas::load(&shared.tree).await?;
+        read_audit::load(&shared).await?;
+        let reads = tokio::spawn(read_audit::run(Arc::clone(&shared)));
         let storage = tokio::spawn(Arc::clone(&shared.tree).count_storage_in_background());
         let purge = tokio::spawn(crate::cleanup::purge::run(Arc::clone(&shared)));
         let retention = tokio::spawn(crate::cleanup::retention::run(Arc::clone(&shared)));
@@ -126,7 +129,7 @@ impl Zone {
         Ok(Self {
             shared,
             background: Some(Arc::new(Background(vec![
-                purge, aging, sweep, retention, tail, deltas, storage,
+                purge, aging, sweep, retention, tail, deltas, storage, reads,
             ]))),
         })
     }
@@ -137,7 +140,7 @@ impl Zone {
     ///
     /// # Errors
     ///
-    /// `Unsupported` if the zone has attached stores, because listing them creates commits.
+    /// `Unsupported` if the zone has attached stores or records reads, because both create commits.
     /// Otherwise the same as [`open`](Self::open).
     pub async fn open_to_read(
         stores: Stores,
@@ -153,6 +156,7 @@ impl Zone {
             .follow(vec![keys::all_service_rows(), mounts.clone()])
             .await?;
         shared.look_for_run_forks().await?;
+        read_audit::check_records_nothing(&shared).await?;
         if shared.first_row(mounts).await?.is_some() {
             return Err(Error::unsupported(
                 "a zone with attached stores can be read only on the node that serves it",
@@ -315,6 +319,12 @@ impl Zone {
         if let Some(housekeeping) = self.housekeeping() {
             housekeeping.close().await;
         }
+        if let Err(error) = self.shared.reads.close().await {
+            tracing::warn!(
+                ?error,
+                "cannot record the last reads; the record will show a gap"
+            );
+        }
         self.shared.content.sync().await?;
         self.shared.metastore.sync().await.map(drop)
     }
@@ -343,6 +353,8 @@ async fn open_shared(
         locks: LocksInMemory::default(),
         file_locks: FileLocks::default(),
         quota_locks: QuotaLocks::default(),
+        changing_audits: tokio::sync::Mutex::default(),
+        damaged_audits: OnceLock::new(),
         exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
         site: std::sync::OnceLock::new(),
         retained: OnceLock::new(),

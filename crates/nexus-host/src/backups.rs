@@ -41,9 +41,6 @@ use status::Status;
 /// The name of the scratch folder within the data folder.
 const SCRATCH_FOLDER: &str = "scratch";
 
-/// How long a check waits for the node's bucket. The drivers would retry for much longer.
-const PROBE_WITHIN: Duration = Duration::from_secs(5);
-
 /// A node's backup settings.
 #[derive(Clone)]
 pub struct BackupSettings {
@@ -68,7 +65,6 @@ pub(crate) struct NodeBackups {
     /// When the root zone was created.
     origin: Timestamp,
     pub(crate) status: Arc<Status>,
-    record: Record,
     /// The parent of temporary folders. `None` on an in-memory node.
     scratch: Option<PathBuf>,
     /// Held during a backup or prune. It holds the manifest of the last backup that this process
@@ -92,24 +88,33 @@ impl NodeBackups {
             settings: backups.clone(),
             root_stores: root.monitor(),
             origin: files.stat("/", At::Latest).await?.created,
-            status: Arc::default(),
-            record: Record::open(&*root.parts.settings)?,
+            status: Status::open(
+                Record::open(&*root.parts.settings)?,
+                Arc::clone(&host.environment.zone.clock),
+            )
+            .await?,
             scratch,
             writing: Mutex::default(),
             reading: RwLock::default(),
             host,
         };
-        if let Some(recorded) = backups.record.read().await? {
-            backups.status.note(recorded);
-        }
-        if let Some(own) = &backups.settings.own_bucket {
-            match own.newest(backups.origin).await {
-                Ok(Some(newest)) => backups.status.note(newest),
-                Ok(None) => {}
-                Err(error) => backups.status.note_failure(&error),
-            }
+        // A failover must not wait for the bucket, so a member reads it when its schedule starts.
+        if let Some(own) = &backups.settings.own_bucket
+            && !own.is_shared()
+        {
+            backups.note_newest(own).await;
         }
         Ok(backups)
+    }
+
+    async fn note_newest(&self, own: &OwnBucket) {
+        match own.newest(self.origin).await {
+            Ok(Some(newest)) => self.status.note(newest),
+            Ok(None) => {}
+            Err(error) => self
+                .status
+                .note_failure(&own.uri.to_string(), &error.to_string()),
+        }
     }
 
     /// Returns the node's own bucket, if the request names it or names no destination.
@@ -128,10 +133,6 @@ impl NodeBackups {
         match (self.own_if_named(named), named) {
             (Some(own), _) => own.destination().await.cloned(),
             (None, Some(url)) => Destination::requested(url, &self.host.environment).await,
-            (None, None) if self.host.capabilities().is_shared => Err(Error::invalid(
-                "the backups of a cluster or a database have no default destination; specify \
-                 a folder or a bucket",
-            )),
             (None, None) => Err(Error::invalid(
                 "this node does not store file contents in a bucket, so backups have no \
                  default destination; specify a folder or a bucket",
@@ -147,7 +148,34 @@ impl NodeBackups {
         self.host.environment.zone.clock.now()
     }
 
-    async fn back_up_metadata(&self, own: &OwnBucket, zones: &ServedZones) -> Result<BackupInfo> {
+    async fn back_up_to_own(
+        &self,
+        own: &OwnBucket,
+        zones: &ServedZones,
+        is_scheduled: bool,
+    ) -> Result<BackupInfo> {
+        // On request, copied contents are looked for again, so that removing a damaged one repairs it.
+        let skips_unchanged = is_scheduled || !own.is_shared();
+        let made = self.write_to_own(own, zones, skips_unchanged).await;
+        self.status.end_own(&own.uri.to_string(), &made).await;
+        made
+    }
+
+    async fn write_to(&self, named: Option<&str>, zones: &ServedZones) -> Result<BackupInfo> {
+        let destination = self.destination(named).await?;
+        destination.check_holds_no_contents().await?;
+        destination.check_states_encryption(&self.host.environment.storage)?;
+        let (repository, source) = (destination.repository, NodeSource::new(self, zones, None));
+        let _writing = self.writing.lock().await;
+        Ok(repository.info(&repository.back_up(&source, self.now(), None).await?))
+    }
+
+    async fn write_to_own(
+        &self,
+        own: &OwnBucket,
+        zones: &ServedZones,
+        skips_unchanged: bool,
+    ) -> Result<BackupInfo> {
         if self.settings.is_moving {
             return Err(Error::conflict(
                 "metadata cannot be backed up while `object_store_from` is set; remove \
@@ -168,7 +196,11 @@ impl NodeBackups {
         let _changing = own.begin_change();
         let repository = &own.destination().await?.repository;
         let source = NodeSource::new(self, zones, Some(own));
-        let made = repository.back_up(&source, self.now(), last.as_ref());
+        let made = repository.back_up(
+            &source,
+            self.now(),
+            last.as_ref().filter(|_| skips_unchanged),
+        );
         let made = Box::pin(made).await?;
         Ok(repository.info(last.insert(made)))
     }
@@ -193,6 +225,10 @@ impl NodeBackups {
             }
             None => {
                 destination.check_holds_no_contents().await?;
+                if self.host.environment.is_copy() {
+                    // This refuses the destination of the original node.
+                    destination.repository.newest_of(self.origin).await?;
+                }
                 Box::pin(destination.repository.prune(keep)).await?
             }
         };
@@ -205,20 +241,31 @@ impl Backups for NodeBackups {
     async fn create(&self, zones: &ServedZones, ask: CreateBackup) -> Result<BackupInfo> {
         let named = ask.destination.as_deref();
         if let Some(own) = self.own_if_named(named) {
-            let made = self.back_up_metadata(own, zones).await;
-            self.status.note_own(&made);
-            return made;
+            return self.back_up_to_own(own, zones, false).await;
         }
-        let destination = self.destination(named).await?;
-        destination.check_holds_no_contents().await?;
-        destination.check_states_encryption(&self.host.environment.storage)?;
-        let (repository, source) = (destination.repository, NodeSource::new(self, zones, None));
-        let _writing = self.writing.lock().await;
-        let made = repository.info(&repository.back_up(&source, self.now(), None).await?);
-        if let Err(error) = self.record(&Context::system(), made.clone()).await {
-            tracing::warn!(%error, "the backup is finished, but its status could not be recorded");
+        // Only a valid URL can be shown without its secrets.
+        let Some(uri) = named.and_then(|url| url.parse::<StoreUri>().ok()) else {
+            return self.write_to(named, zones).await;
+        };
+        let (who, destination) = (Context::system(), uri.to_string());
+        let _attempt = self.begin(&who, &destination).await;
+        let made = self.write_to(named, zones).await;
+        let outcome = match &made {
+            Ok(backup) => backup.clone(),
+            Err(error) => BackupInfo {
+                destination,
+                problems: vec![error.to_string()],
+                ..BackupInfo::default()
+            },
+        };
+        if let Err(error) = self.record(&who, outcome).await {
+            tracing::warn!(%error, "the outcome of a backup could not be recorded");
         }
-        Ok(made)
+        made
+    }
+
+    async fn begin(&self, who: &Context, destination: &str) -> Box<dyn Send + Sync> {
+        Box::new(self.status.begin(who, destination).await)
     }
 
     async fn list(&self, ask: ListBackups) -> Result<Vec<BackupInfo>> {
@@ -258,6 +305,10 @@ impl Backups for NodeBackups {
         let destination = self.destination(ask.destination.as_deref()).await?;
         let manifest = destination.repository.find(ask.id).await?;
         let backup = manifest.zone(&ask.name)?;
+        let listed = zones.listed().await?;
+        if listed.iter().any(|it| it.name == ask.name && !it.destroyed) {
+            manifest.check_may_replace(self.origin)?;
+        }
         zones.note_backup(destination.repository.info(&manifest).id);
         let import = ask!(ImportZone {
             name: ask.name,
@@ -281,15 +332,7 @@ impl Backups for NodeBackups {
     async fn status_with_bucket(&self, zones: &ServedZones) -> Result<BackupStatus> {
         let storage = &self.host.environment.storage;
         let mut status = self.status().await?;
-        let probe = tokio::time::timeout(PROBE_WITHIN, storage.probe_bucket());
-        status.bucket_problem = match probe.await {
-            Ok(probed) => probed.err().as_ref().map(Error::to_string),
-            Err(_) => Some(format!(
-                "{} did not answer within {} seconds",
-                storage.contents_store(),
-                PROBE_WITHIN.as_secs()
-            )),
-        };
+        status.bucket_problem = self.host.probe.bucket_failure(storage).await;
         let own = storage.own_bucket();
         for zone in zones.listed().await? {
             let Some(url) = zone.bucket.as_ref().filter(|_| !zone.destroyed) else {
@@ -315,9 +358,7 @@ impl Backups for NodeBackups {
     async fn record(&self, who: &Context, mut backup: BackupInfo) -> Result<()> {
         // A client whose clock is ahead must not hide later backups.
         backup.created = backup.created.min(self.now());
-        self.record.write(who, &backup).await?;
-        self.status.note(backup);
-        Ok(())
+        self.status.end(who, backup).await
     }
 
     async fn check_not_superseded(&self) -> Result<()> {
@@ -325,7 +366,13 @@ impl Backups for NodeBackups {
     }
 
     async fn run_schedule(&self, zones: &ServedZones) {
-        if let (Some(own), Some(every)) = (&self.settings.own_bucket, self.settings.every) {
+        let Some(own) = &self.settings.own_bucket else {
+            return;
+        };
+        if own.is_shared() {
+            self.note_newest(own).await;
+        }
+        if let Some(every) = self.settings.every {
             schedule::run(self, own, zones, every).await;
         }
     }

@@ -1,13 +1,15 @@
 //! [`Environment`], the drivers, secrets and settings that all zones of a node share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_app::{NewRouter, Services, SystemFiles};
 use nexus_fs::ZoneConfig;
+use nexus_platform::process::place_of;
 use nexus_resources::Tenant;
 use nexus_resources::memory::Budget;
-use nexus_service_api::{Entropy, IdentityProvider, Rate};
+use nexus_service_api::{DetachedHttp, Entropy, IdentityProvider, Rate};
 use nexus_services::accounts::OAuthApps;
 use nexus_services::vault::MasterKeys;
 
@@ -65,9 +67,35 @@ pub struct Environment {
     pub zone_idle: Duration,
     /// The zones that the setting `cluster.copies` names.
     pub zones_with_own_copies: Vec<String>,
+    /// Whether the node was restored as a detached copy. The root zone or its leader sets this before
+    /// any other zone is opened.
+    pub is_copy: Arc<AtomicBool>,
 }
 
 impl Environment {
+    pub(crate) fn is_copy(&self) -> bool {
+        self.is_copy.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn note_copy(&self, is_copy: bool) {
+        self.is_copy.fetch_or(is_copy, Ordering::AcqRel);
+    }
+
+    /// Returns what distinguishes this node from one that runs on a copy of its data.
+    pub(crate) fn place(&self) -> String {
+        let place = self.storage.data.as_deref().and_then(place_of);
+        place.unwrap_or_else(|| self.entropy.id().to_string())
+    }
+
+    /// A copy must neither renew nor revoke the tokens of the original.
+    pub(crate) fn usable_oauth_apps(&self) -> OAuthApps {
+        let mut apps = self.oauth_apps.clone();
+        if self.is_copy() {
+            apps.http = Arc::new(DetachedHttp);
+        }
+        apps
+    }
+
     pub(crate) fn tenant(&self) -> Tenant {
         Tenant::default().with_budget(self.budget.as_ref())
     }

@@ -133,7 +133,7 @@ impl ArchiveFile {
     }
 }
 
-/// Returns a zone's entry in the root zone's list. If the zone has no local stores yet, its entry
+/// Marks a zone as restored in the root zone's list. If the zone has no local stores yet, its entry
 /// is changed to this node's bucket, or to none, because the listed bucket may still belong to
 /// another node.
 async fn list_entry_of(storage: &Storage, name: &str) -> Result<Arc<ListedZone>> {
@@ -155,15 +155,20 @@ async fn list_entry_of(storage: &Storage, name: &str) -> Result<Arc<ListedZone>>
         .with("zone", name.escape_debug())
     })?;
     let (bucket, folder) = (storage.bucket_url(), storage.folder_of(Some(&listed)));
-    if listed.bucket == bucket || folder.is_some_and(|folder| folder.exists()) {
+    let keeps_bucket = listed.bucket == bucket || folder.is_some_and(|folder| folder.exists());
+    if keeps_bucket && listed.is_shared() {
         return Ok(Arc::new(listed));
     }
+    let bucket = if keeps_bucket { listed.bucket } else { bucket };
     let root = OfflineRoot::open(storage).await?;
     let relisted = async {
         let list = ZoneList::open(root.parts()).await?;
         list.find(name)
             .map_or(Ok(()), |zone| zone.check_not_shared())?;
-        list.relist(name, |zone| zone.bucket = bucket).await
+        list.relist(name, |zone| {
+            (zone.bucket, zone.restored) = (bucket, Some(SystemClock.now().0));
+        })
+        .await
     };
     let relisted = relisted.await;
     root.close_after(relisted).await

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use nexus_app::member::MemberZones;
-use nexus_app::{App, Services, SystemFiles, Zones};
+use nexus_app::{ASYNC, App, Services, SystemFiles, Zones};
 use nexus_fs::Zone;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
@@ -11,11 +11,12 @@ use nexus_placement::{Coordinator, RootFacts, Term};
 use nexus_platform::data_folder::DataFolder;
 use nexus_services::identity::Keys;
 use nexus_services::rates::Rates;
-use nexus_services::zones::ZoneList;
+use nexus_services::zones::{ListedZone, ZoneList};
 
 use crate::backups::NodeBackups;
 use crate::environment::Environment;
 use crate::open_zone::OpenZone;
+use crate::storage::open_bare;
 use crate::zones::ZoneStores;
 
 /// The root zone of a node, and the other zones as they are opened. The fields are dropped in this order.
@@ -104,6 +105,7 @@ impl OpenNode {
             number: term,
             rows: Arc::clone(&self.root.stores.stores.metastore),
             root: RootFacts {
+                is_copy: self.others.environment.is_copy(),
                 origin: self.root.origin().await?.0,
                 bucket: self.others.environment.storage.contents_store(),
             },
@@ -145,6 +147,30 @@ impl OpenNode {
             }
         }
         Ok(names)
+    }
+
+    /// Returns the zones that are in async mode, after making them ready to be so in a cluster.
+    pub async fn prepare_async_zones(&self) -> Result<Vec<Arc<ListedZone>>> {
+        let (storage, mut found) = (&self.others.environment.storage, Vec::new());
+        for listed in ZoneList::open(self.root.parts.clone()).await?.all() {
+            if listed.destroyed || listed.is_shared() || listed.bucket.is_some() {
+                continue;
+            }
+            let open = storage.backend.open(Some(&listed)).await?;
+            let is_async = async {
+                let zone = open_bare(&open.stores, &listed.name).await?;
+                let is_async = zone.settings().get(ASYNC).await?.is_some();
+                if is_async {
+                    zone.raise_format_for_replicas().await?;
+                }
+                zone.close().await.map(|()| is_async)
+            };
+            let is_async = Box::pin(is_async).await;
+            if open.close_after(is_async).await? {
+                found.push(listed);
+            }
+        }
+        Ok(found)
     }
 
     /// Closes everything, even if some steps fail. Returns the first error.

@@ -20,12 +20,14 @@ use nexus_services::records::Records;
 use nexus_services::sharing::{self, Shares, SharingAuthorizer};
 use nexus_services::vault::Vault;
 use nexus_services::zones::ListedZone;
+use nexus_store_api::OpenExternal;
 use nexus_store_api::opened::Monitor;
 use nexus_sync::ZoneSync;
 use tokio_util::sync::CancellationToken;
 
 use crate::attached_stores::AttachedStores;
 use crate::backend::OpenStores;
+use crate::connections::{NoStores, is_copy};
 use crate::derived_storage::{count_search, count_tables};
 use crate::environment::{CACHE_SHARE, Environment};
 use crate::metrics::{AutomationCounts, DriverGauges};
@@ -76,7 +78,7 @@ impl OpenZone {
             true => Zone::open_metered(stores.stores.clone(), policy, config, quota).await?,
             false => Zone::open_to_read(stores.stores.clone(), policy, config).await?,
         };
-        configure(&zone, name, is_writable, environment)?;
+        configure(&zone, name, is_writable, environment).await?;
         let parts = KeyParts {
             zone: name.into(),
             settings: zone.settings(),
@@ -87,19 +89,21 @@ impl OpenZone {
         let vault = Arc::new(Vault::open(parts.clone(), environment.masters.clone()).await?);
         let keys = Keys::open(parts.clone()).await?.limited_by(rates);
         let people = People::new(keys.clone(), environment.provider.clone())?;
-        let apps = environment.oauth_apps.clone();
+        let apps = environment.usable_oauth_apps();
         let accounts = Arc::new(Accounts::open(people.clone(), vault.clone(), apps).await?);
         if is_writable {
             accounts.reseal().await?;
             let attached = attached_stores(name, &vault, &accounts, environment);
-            zone.serve_external(Arc::new(attached)).await?;
+            zone.serve_external(attached).await?;
         }
         let (clock, all_keys) = (Arc::clone(&parts.clock), Arc::new(keys.clone()));
         let shares = authorizer.open(&*parts.settings, zone.places(), all_keys.clone(), clock);
         let (shares, new_router) = (shares.await?, environment.new_router);
         let federation =
             Federation::open(zone.clone(), &parts, shares.clone(), all_keys, new_router);
-        let federation = federation.await?.with_vault(vault.clone(), is_writable);
+        let (place, is_copy) = (environment.place(), environment.is_copy());
+        let federation = federation.await?.running_in(place, is_copy);
+        let federation = federation.with_vault(vault.clone(), is_writable);
         let storage = &environment.storage;
         let folder = storage.folder_of(listed).filter(|_| is_writable);
         let mut open = Self {
@@ -187,7 +191,7 @@ impl OpenZone {
         if self.stores.is_read_only {
             return Hooks::check_none_reads(&self.zone).await;
         }
-        let ground = ZoneContext {
+        let mut ground = ZoneContext {
             zone: self.zone.clone(),
             name: self.parts.zone.clone(),
             people: self.people.clone(),
@@ -195,6 +199,9 @@ impl OpenZone {
             knowledge: self.knowledge.clone(),
             means: environment.automation.clone(),
         };
+        if environment.is_copy() {
+            ground.means.detach();
+        }
         self.automation = Some(Arc::new(Automation::open(ground).await?));
         let counts = AutomationCounts(Arc::clone(&environment.automation.counts));
         self.stores.managed.insert(0, Arc::new(counts));
@@ -313,7 +320,15 @@ impl OpenZone {
     }
 }
 
-fn configure(zone: &Zone, name: &str, is_writable: bool, environment: &Environment) -> Result<()> {
+async fn configure(
+    zone: &Zone,
+    name: &str,
+    is_writable: bool,
+    environment: &Environment,
+) -> Result<()> {
+    if name == ROOT_ZONE {
+        environment.note_copy(is_copy(zone).await?);
+    }
     if let Some(budget) = &environment.budget {
         zone.set_budget(budget);
     }
@@ -332,8 +347,11 @@ fn attached_stores(
     vault: &Arc<Vault>,
     accounts: &Arc<Accounts>,
     environment: &Environment,
-) -> AttachedStores {
-    AttachedStores {
+) -> Arc<dyn OpenExternal> {
+    if environment.is_copy() {
+        return Arc::new(NoStores);
+    }
+    Arc::new(AttachedStores {
         allowed: environment.mountable.clone(),
         openers: environment.openers.clone(),
         vault: Arc::downgrade(vault),
@@ -341,5 +359,5 @@ fn attached_stores(
         provider_http: Arc::clone(&environment.oauth_apps.http),
         outbound_http: Arc::clone(&environment.automation.http),
         is_root: zone == ROOT_ZONE,
-    }
+    })
 }

@@ -3,13 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use futures::TryStreamExt;
 use nexus_api::{BackupInfo, RestoreReport};
+use nexus_app::ASYNC;
 use nexus_backup::{Contents, Manifest, ZoneBackup};
 use nexus_fs::Stores;
-use nexus_kernel::{Error, Result, Revision};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
-use nexus_platform::data_folder::restoring::{set_unfinished, unfinished};
-use nexus_service_api::Context;
+use nexus_platform::data_folder::restoring::{
+    mark_copy, set_unfinished, stores_of_copy, unfinished,
+};
+use nexus_service_api::{Context, Expect};
 use nexus_services::identity::KeyParts;
 use nexus_services::zones::{ListedZone, ZoneList};
 use nexus_store_api::probe::has_rows;
@@ -17,8 +21,9 @@ use nexus_store_api::store_uri::is_same_place;
 
 use crate::backend::OpenStores;
 use crate::backups::{Destination, Record, Scratch};
+use crate::connections::{Connections, check_bucket_is_empty};
 use crate::import::import_stream;
-use crate::storage::{OfflineRoot, Storage};
+use crate::storage::{OfflineRoot, Storage, open_bare};
 
 /// Lists the backups in a folder or bucket, oldest first. The default source is the node's own
 /// bucket.
@@ -49,6 +54,10 @@ pub struct Restore {
     /// Whether the backup's file contents are in the node's own bucket, which the stores must then
     /// adopt.
     pub is_in_place: bool,
+    /// What the zones that have been restored are connected to.
+    pub connections: Connections,
+    /// For a copy, the stores that it has outside its data folder.
+    copy: Option<String>,
     is_resumed: bool,
     from: Destination,
     manifest: Manifest,
@@ -61,28 +70,40 @@ pub struct Restore {
 #[compile_once]
 impl Restore {
     /// Finds the backup: by default the one whose restore into `data` was interrupted, or else the newest.
+    /// To restore a copy, pass the stores that it has outside that folder.
     pub async fn find(
         storage: &Storage,
         data: &Path,
         source: Option<&str>,
         id: Option<u64>,
+        copy: Option<String>,
     ) -> Result<Self> {
+        if copy.is_some() && stores_of_copy(data)?.is_none() {
+            check_bucket_is_empty(storage).await?;
+        }
         let from = Destination::to_read(source, storage).await?;
         let begun = unfinished(data)?;
         let id = id.or(begun.as_deref().and_then(number_in));
         let manifest = from.repository.find(id).await?;
         let backup = from.repository.info(&manifest);
-        let mark = format!("{} {}\n", backup.id, backup.created.0);
+        let kind = if copy.is_some() { " copy" } else { "" };
+        let mark = format!("{} {}{kind}\n", backup.id, backup.created.0);
         if begun.as_ref().is_some_and(|begun| *begun != mark) {
             return Err(Error::conflict(
-                "this data folder has an unfinished restore of a different backup; finish \
-                 that restore, or specify a new folder with --data",
+                "this data folder has an unfinished restore of a different backup, or one that differs \
+                 in --copy; finish that restore, or specify a new folder with --data",
             ));
         }
+        from.repository.check_rows(&manifest).await?;
         let buckets = from.bucket.as_ref().zip(storage.own_bucket());
         let is_own = buckets.is_some_and(|((one, _), own)| is_same_place(one, own));
         Ok(Self {
             is_in_place: backup.metadata_only && is_own,
+            connections: Connections {
+                is_copy: copy.is_some(),
+                ..Connections::default()
+            },
+            copy,
             is_resumed: begun.is_some(),
             scratch: Scratch::new(storage, None).await?,
             data: data.to_owned(),
@@ -93,9 +114,35 @@ impl Restore {
         })
     }
 
-    /// Restores all zones, the root zone first. The caller holds the lock of the data folder.
-    pub async fn run(&self, storage: &Storage) -> Result<Vec<RestoreReport>> {
-        let zones = &self.manifest.zones;
+    /// Refuses a used prefix for a cluster or a database, which cannot take one over.
+    pub async fn check_prefix_is_unused(&self, storage: &Storage) -> Result<()> {
+        // The interrupted attempt may have claimed the prefix for a database.
+        let Some(uri) = storage
+            .bucket
+            .as_ref()
+            .filter(|_| !self.is_resumed || storage.own_bucket().is_some())
+        else {
+            return Ok(());
+        };
+        let prefix = Destination::to_read(None, storage).await?;
+        match prefix.check_holds_no_contents().await {
+            Err(error) if error.kind() == Kind::Conflict => Err(Error::conflict(
+                "a restored cluster or database needs an unused bucket prefix; set `object_store` to \
+                 one, and give the old prefix as the source if it holds the backups",
+            )
+            .with("object_store", uri)),
+            checked => checked,
+        }
+    }
+
+    /// Restores all zones, the root zone first, and adds what it had to change to `notes`. The caller
+    /// holds the lock of the data folder.
+    pub async fn run(
+        &mut self,
+        storage: &Storage,
+        notes: &mut Vec<String>,
+    ) -> Result<Vec<RestoreReport>> {
+        let zones = self.manifest.zones.clone();
         let (root, others) = zones
             .split_first()
             .expect("a manifest always has a root zone");
@@ -107,12 +154,26 @@ impl Restore {
             )
             .with("folder", self.data.display()));
         }
+        if let Some(stores) = &self.copy {
+            mark_copy(&self.data, stores)?;
+        }
+        if self.is_in_place {
+            self.connections
+                .names
+                .push(format!("the bucket prefix {}", storage.contents_store()));
+        }
         set_unfinished(&self.data, Some(&self.mark))?;
         let mut reports = vec![self.zone(storage.open(None).await?, root).await?];
         let root = OfflineRoot::open(storage).await?;
         let listed = async {
             self.record(&root.parts()).await?;
-            relist(&ZoneList::open(root.parts()).await?, others, storage).await
+            relist(
+                &ZoneList::open(root.parts()).await?,
+                others,
+                storage,
+                self.connections.is_copy,
+            )
+            .await
         };
         let listed = Box::pin(listed).await;
         let listed = root.close_after(listed).await?;
@@ -121,7 +182,12 @@ impl Restore {
                 self.zone(storage.backend.stage(listed).await?, backup)
                     .await?,
             );
+            if storage.backend.capabilities().is_shared {
+                notes.extend(end_async_mode(storage, listed).await?);
+            }
         }
+        notes.push(crate::credentials::HEADING.to_owned());
+        notes.append(&mut self.connections.credentials);
         set_unfinished(&self.data, None)?;
         Ok(reports)
     }
@@ -140,8 +206,15 @@ impl Restore {
         Ok(())
     }
 
-    async fn zone(&self, open: OpenStores, backup: &ZoneBackup) -> Result<RestoreReport> {
-        let report = Box::pin(self.fill(&open.stores, backup)).await;
+    async fn zone(&mut self, open: OpenStores, backup: &ZoneBackup) -> Result<RestoreReport> {
+        let report = async {
+            let report = self.fill(&open.stores, backup).await?;
+            self.connections
+                .add(&open.stores, &backup.zone.name)
+                .await?;
+            Ok(report)
+        };
+        let report = Box::pin(report).await;
         let report = open.close_after(report).await;
         report.map_err(|error| error.with("zone", &backup.zone.name))
     }
@@ -149,7 +222,12 @@ impl Restore {
     async fn fill(&self, stores: &Stores, backup: &ZoneBackup) -> Result<RestoreReport> {
         let name = &backup.zone.name;
         if self.is_resumed && has_rows(&*stores.metastore).await? == Some(true) {
+            // The interrupted attempt did not get to report the contents that this zone lacks.
+            let contents = Contents::LeftIn(Arc::clone(&stores.objects));
+            let (mut archive, lost) = self.from.repository.archive(backup, contents)?;
+            while archive.try_next().await?.is_some() {}
             return Ok(RestoreReport {
+                problems: lost.problem().into_iter().collect(),
                 zone: name.clone(),
                 revision: Revision(backup.revision),
                 secrets: true,
@@ -176,6 +254,7 @@ async fn relist(
     list: &ZoneList,
     zones: &[ZoneBackup],
     storage: &Storage,
+    is_copy: bool,
 ) -> Result<Vec<Arc<ListedZone>>> {
     for listed in list.all() {
         if !zones.iter().any(|backup| backup.zone.name == listed.name) {
@@ -188,6 +267,10 @@ async fn relist(
             listed.description.clone_from(&zone.description);
             (listed.quota, listed.bucket) = (zone.quota, storage.bucket_url());
             listed.storage_quota = zone.storage_quota;
+            if is_copy {
+                (listed.voter, listed.holder) = (None, None);
+                (listed.is_frozen, listed.is_site_removed) = (false, false);
+            }
             if let Some(id) = &zone.id_in_bucket {
                 listed.id.clone_from(id);
             }
@@ -195,6 +278,24 @@ async fn relist(
         all.push(listed.await?);
     }
     Ok(all)
+}
+
+/// Makes a zone in a database strong, and says so if it was async.
+#[compile_once]
+async fn end_async_mode(storage: &Storage, listed: &ListedZone) -> Result<Option<String>> {
+    let (open, name) = (storage.backend.open(Some(listed)).await?, &listed.name);
+    let was_async = async {
+        let zone = open_bare(&open.stores, name).await?;
+        let was_async = zone.settings().get(ASYNC).await?.is_some();
+        if was_async {
+            zone.settings().put(ASYNC, None, Expect::Any).await?;
+        }
+        zone.close().await.map(|()| was_async)
+    };
+    let was_async = was_async.await;
+    let note =
+        format!("the zone {name} was async and is now strong, as every zone in a database is");
+    Ok(open.close_after(was_async).await?.then_some(note))
 }
 
 fn number_in(mark: &str) -> Option<u64> {

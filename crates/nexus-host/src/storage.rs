@@ -7,15 +7,16 @@ use async_trait::async_trait;
 use nexus_api::ROOT_ZONE;
 use nexus_app::site_groups::SiteGroups;
 use nexus_fs::{Stores, Zone, ZoneConfig};
-use nexus_kernel::{Error, ObjectStore, Result};
+use nexus_kernel::{ObjectStore, Result};
 use nexus_platform::folders::zone_folder;
 use nexus_service_api::{SystemClock, SystemEntropy};
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::KeyParts;
+use nexus_services::vault::MasterKeys;
 use nexus_services::zones::ListedZone;
 use nexus_store_api::opened::Opened;
 use nexus_store_api::store_uri::{StoreUri, location_of};
-use nexus_store_api::{CacheStore, DerivedStore, RecordStore, probe};
+use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 
 use crate::backend::{Backend, OpenStores};
 use crate::shared_records::SharedRecords;
@@ -37,6 +38,9 @@ pub trait Drivers: Send + Sync + 'static {
         uri: &StoreUri,
         writable: bool,
     ) -> Result<Option<Arc<dyn ObjectStore>>>;
+
+    /// Returns the master keys, which open an encrypted backup folder.
+    fn master_keys(&self) -> Result<MasterKeys>;
 
     /// Returns the record store that holds the zone's SQL tables, if it has one.
     fn record_store(
@@ -96,18 +100,6 @@ impl Storage {
         self.bucket.as_ref().map(location_of).unwrap_or_default()
     }
 
-    /// Fails if a bucket is configured and cannot be read now. It writes nothing.
-    pub(crate) async fn probe_bucket(&self) -> Result<()> {
-        let Some(uri) = &self.bucket else {
-            return Ok(());
-        };
-        let store = self.drivers.open_bucket(uri, false).await?.ok_or_else(|| {
-            Error::invalid("this build has no driver for the bucket; use one with all features")
-                .with("bucket", uri)
-        })?;
-        probe::objects((store, None)).await.map(drop)
-    }
-
     pub(crate) async fn open(&self, zone: Option<&ListedZone>) -> Result<OpenStores> {
         let backend = match (zone, &self.sites) {
             (Some(zone), Some((sites, _))) if zone.is_shared() => sites,
@@ -140,6 +132,17 @@ pub(crate) async fn open_bare(stores: &Stores, name: &str) -> Result<Zone> {
     .await
 }
 
+/// Returns what the services of a [bare](open_bare) zone depend on.
+pub(crate) fn bare_parts(zone: &Zone, name: &str) -> KeyParts {
+    KeyParts {
+        zone: name.into(),
+        settings: zone.settings(),
+        authorizer: Arc::new(KeyAuthorizer::new(name)),
+        clock: Arc::new(SystemClock),
+        entropy: Arc::new(SystemEntropy),
+    }
+}
+
 /// The root zone of a stopped node, opened in order to change its service rows.
 pub(crate) struct OfflineRoot {
     zone: Zone,
@@ -156,13 +159,7 @@ impl OfflineRoot {
     }
 
     pub(crate) fn parts(&self) -> KeyParts {
-        KeyParts {
-            zone: ROOT_ZONE.into(),
-            settings: self.zone.settings(),
-            authorizer: Arc::new(KeyAuthorizer::new(ROOT_ZONE)),
-            clock: Arc::new(SystemClock),
-            entropy: Arc::new(SystemEntropy),
-        }
+        bare_parts(&self.zone, ROOT_ZONE)
     }
 
     pub(crate) async fn close_after<T>(self, outcome: Result<T>) -> Result<T> {

@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 
 use crate::backend::{Backend, Capabilities};
 use crate::environment::Environment;
+use crate::health::Probe;
 use crate::import::import_stream;
 use crate::open_zone::OpenZone;
 use crate::storage::open_bare;
@@ -30,6 +31,7 @@ const NEW_ZONE_BYTES: u64 = 4 << 20;
 
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct ZoneStores {
+    pub probe: Probe,
     pub environment: Environment,
     /// The rate limits, which all zones share.
     pub rates: Arc<Rates>,
@@ -42,6 +44,7 @@ pub(crate) struct ZoneStores {
 impl ZoneStores {
     pub(crate) fn new(environment: Environment, rates: Arc<Rates>) -> Self {
         Self {
+            probe: Probe::default(),
             environment,
             rates,
             open: Mutex::default(),
@@ -112,6 +115,10 @@ impl ZoneHost for ZoneStores {
         self.environment.storage.bucket_url()
     }
 
+    async fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        self.probe.problems(&self.environment.storage).await
+    }
+
     fn check_room(&self) -> Result<()> {
         let storage = &self.environment.storage;
         // In a cluster, the zone may be stored on other nodes.
@@ -179,6 +186,7 @@ impl ZoneHost for ZoneStores {
     }
 
     fn identify(&self, root: &RootFacts) {
+        self.environment.note_copy(root.is_copy);
         let storage = &self.environment.storage;
         let is_same = root.bucket == storage.contents_store();
         storage.backend.note_root_bucket(is_same);

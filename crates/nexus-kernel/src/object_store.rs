@@ -75,6 +75,13 @@ pub trait ObjectStore: Send + Sync + 'static {
     /// Removes a blob and returns whether it existed.
     async fn delete(&self, key: &ObjectKey) -> Result<bool>;
 
+    /// Destroys the copies of a deleted blob that the store keeps for recovery. It does not affect a
+    /// blob that exists.
+    async fn purge(&self, key: &ObjectKey) -> Result<()> {
+        let _ = key;
+        Ok(())
+    }
+
     /// Lists up to `limit` blobs whose keys begin with `prefix` and sort after `after`, in key
     /// order.
     async fn list(

@@ -40,6 +40,22 @@ struct Found {
     passages: Vec<Ranked>,
 }
 
+/// Returns the copies that a hit may name. Naming one reveals its content, so it counts as a read.
+async fn admit_copies(
+    files: &Session,
+    copies: Vec<String>,
+    revision: Revision,
+) -> Result<Vec<String>> {
+    let mut admitted = Vec::new();
+    for path in copies {
+        let read = files
+            .admit_search_result(&path, At::Revision(revision))
+            .await;
+        admitted.extend(if_accessible(read)?.map(|()| path));
+    }
+    Ok(admitted)
+}
+
 #[compile_once]
 impl Knowledge {
     /// Returns the passages that best match a query. See [`SearchPassages`].
@@ -127,7 +143,7 @@ impl Knowledge {
         revision: Revision,
     ) -> Result<(Vec<Hit>, Outages)> {
         let (mut hits, mut outages) = (Vec::new(), Outages::default());
-        for file in run_blocking(move || best(&proposals)).await? {
+        for mut file in run_blocking(move || best(&proposals)).await? {
             if outages.covers(&file.path) {
                 continue;
             }
@@ -142,6 +158,7 @@ impl Knowledge {
                 text => text?,
             };
             if let Some(text) = text {
+                file.copies = admit_copies(files, file.copies, revision).await?;
                 let query = query.clone();
                 hits.extend(match text.text.len() {
                     ..SHORT_BYTES => hits_in(file, &text, &query),
@@ -210,6 +227,7 @@ impl Knowledge {
         etag: Etag,
         revision: Revision,
     ) -> Result<Option<Text>> {
+        let files = &files.searching();
         match if_accessible(texts::open(files, path, At::Revision(revision)).await)?
             .filter(|file| file.etag == etag)
         {

@@ -57,6 +57,7 @@ features! {
 pub(crate) fn with_built_in(config: &Config) -> Result<Config> {
     let mut config = config.clone();
     config.drivers.add_built_in(built_in::registry)?;
+    nexus_config::copies::check(&config)?;
     Ok(config)
 }
 

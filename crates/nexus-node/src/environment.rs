@@ -53,6 +53,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
         backups: backup_settings(config, &storage),
         zone_idle: config.member.zone_idle,
         zones_with_own_copies: config.member.zones_with_own_copies(),
+        is_copy: Arc::default(),
         storage,
         entropy,
     })
@@ -74,12 +75,20 @@ fn zone_config(config: &Config) -> ZoneConfig {
 }
 
 fn backup_settings(config: &Config, storage: &Storage) -> BackupSettings {
-    let bucket = storage.own_bucket().cloned().filter(|_| !config.read_only);
+    let bucket = storage.bucket.clone().filter(|_| !config.read_only);
+    let holder = format!("{} {}", host_name(), config.data.display());
+    let among_others = storage.own_bucket().is_none().then(|| holder.clone());
     BackupSettings {
-        own_bucket: bucket.map(|uri| Arc::new(OwnBucket::new(uri, Arc::clone(&storage.drivers)))),
+        own_bucket: bucket.map(|uri| {
+            Arc::new(OwnBucket::new(
+                uri,
+                Arc::clone(&storage.drivers),
+                among_others,
+            ))
+        }),
         every: config.backup_every,
         keep: config.backup_keep,
         is_moving: config.objects_from.is_some(),
-        holder: format!("{} {}", host_name(), config.data.display()),
+        holder,
     }
 }

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use nexus_api::{BackupInfo, ROOT_ZONE, RestoreReport};
-use nexus_config::Config;
-use nexus_config::stores::{is_database, needs_data_folder};
+use nexus_config::stores::{bare, bucket_of, is_database, needs_data_folder};
+use nexus_config::{Config, copies};
 use nexus_fs::Imported;
 use nexus_host::{ArchiveFile, Restore, Storage};
 use nexus_kernel::{Error, Result};
@@ -34,6 +34,9 @@ pub struct RestoreConfig {
     pub source: Option<String>,
     /// The number of the backup. The default is the newest.
     pub backup: Option<u64>,
+    /// Whether to restore a copy that is detached from sites, peers, attached stores and outgoing
+    /// automation, instead of a replacement for the original node.
+    pub copy: bool,
 }
 
 /// The result of restoring or checking a backup.
@@ -47,6 +50,13 @@ pub struct Restored {
     /// Whether the restore took over a bucket prefix and protected its contents from `gc` and
     /// erasure.
     pub is_protected: bool,
+    /// Whether the node is a detached copy. The backup of a copy always gives a copy.
+    pub is_copy: bool,
+    /// The sites, peers, attached stores and automation that the node takes over from the original,
+    /// or from which a copy is detached.
+    pub connections: Vec<String>,
+    /// What differs from the node that was backed up, in sentences.
+    pub notes: Vec<String>,
 }
 
 impl Node {
@@ -118,6 +128,9 @@ impl Node {
             backup,
             zones,
             is_protected: false,
+            is_copy: false,
+            connections: Vec::new(),
+            notes: Vec::new(),
         })
     }
 
@@ -134,13 +147,33 @@ impl Node {
     /// been used, and any error from the stores.
     pub async fn restore(config: &Config, which: &RestoreConfig) -> Result<Restored> {
         let (mut config, source) = (checked(config)?, which.source.as_deref());
-        let restore = Restore::find(&storage(&config), &config.data, source, which.backup).await?;
+        let copy = which
+            .copy
+            .then(|| copies::outside_stores(&config))
+            .transpose()?;
+        if which.copy {
+            nexus_backends::access::check_free_for_copy(&config).await?;
+        }
+        let mut restore =
+            Restore::find(&storage(&config), &config.data, source, which.backup, copy).await?;
+        let in_database = is_database(&config.stores.metastore);
+        if in_database || config.requires_cluster {
+            restore.check_prefix_is_unused(&storage(&config)).await?;
+        }
+        if !in_database && config.requires_cluster && bucket_of(&config).is_some() {
+            // The cluster moves the contents into the bucket once it runs.
+            config.stores.objects = config.objects_from.take().unwrap_or_else(|| bare("local"));
+        }
+        let mut notes = Vec::new();
         config.object_cache.adopts |= restore.is_in_place;
         let (_lock, storage) = lock(&config).await?;
         Ok(Restored {
-            zones: restore.run(&storage).await?,
+            zones: restore.run(&storage, &mut notes).await?,
             is_protected: restore.is_in_place && config.keeps_adopted,
+            is_copy: restore.connections.is_copy,
+            connections: restore.connections.names,
             backup: restore.backup,
+            notes,
         })
     }
 }

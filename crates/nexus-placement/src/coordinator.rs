@@ -203,6 +203,12 @@ impl Coordinator {
         self.table.borrow().version
     }
 
+    /// Returns the revision of a zone, if it was closed as idle and has not been opened since.
+    #[must_use]
+    pub fn closed_at(&self, id: &str) -> Option<u64> {
+        self.table.borrow().get(id)?.at.closed.as_ref()?.revision
+    }
+
     /// Returns the size of a zone at its leader's last report, if the zone is open.
     #[must_use]
     pub fn usage(&self, id: &str) -> Option<Usage> {

@@ -82,6 +82,8 @@ pub(crate) struct Node {
     pub is_lost: bool,
     /// Whether the cluster's contents are in a bucket that the node is not configured with.
     pub lacks_bucket: bool,
+    /// Whether it cannot reach the bucket although other nodes can.
+    pub stands_aside: bool,
     pub spare_bytes: u64,
     pub failing: BTreeSet<String>,
 }
@@ -101,6 +103,11 @@ impl Node {
             && !self.member.is_witness
             && !self.lacks_bucket
             && !self.failing.contains(&zone.entry.zone.id)
+    }
+
+    /// Returns whether the node should lead only the zones that no other can.
+    fn is_last_resort(&self) -> bool {
+        self.spare_bytes == 0 || self.stands_aside
     }
 
     fn shares_domain(&self, other: &Self) -> bool {
@@ -257,6 +264,7 @@ impl Planner {
             };
             (
                 node.spare_bytes == 0,
+                node.stands_aside,
                 zone.wanted_leader() != Some(*id),
                 at.leader != *id,
                 load,
@@ -318,6 +326,8 @@ impl Planner {
                     } else {
                         !node.accepts(zone.bytes)
                     },
+                    // A zone's only replica is also its leader.
+                    node.stands_aside && self.replicas.wanted(at) == 1,
                     zone.called_to != Some(*id),
                     !at.pinned.contains(id),
                     node.member.is_witness,
@@ -374,8 +384,9 @@ impl Planner {
             &zone.entry.at,
             Vec::from_iter(zone.entry.at.replicas.iter().copied()),
         );
-        let is_fine =
-            |it: &Node| it.can_lead(zone) && it.spare_bytes > 0 && self.in_domain_of(it, &ids) <= 1;
+        let is_fine = |it: &Node| {
+            it.can_lead(zone) && !it.is_last_resort() && self.in_domain_of(it, &ids) <= 1
+        };
         zone.wanted_leader().is_none()
             && ids.len() == self.replicas.wanted(at)
             && ids.iter().all(|id| self.nodes.get(id).is_some_and(is_fine))
@@ -444,13 +455,13 @@ impl Planner {
         if !goal.iter().all(|node| self.has_data(zone, *node)) {
             voters.extend(at.replicas.iter().filter(|it| self.nodes.contains_key(it)));
         } else if goal[0] != at.leader {
-            let has_room = self
+            let may_stay = self
                 .nodes
                 .get(&at.leader)
-                .is_some_and(|it| it.spare_bytes > 0);
+                .is_some_and(|it| !it.is_last_resort());
             return Some(Step::Lead {
                 to: goal[0],
-                is_optional: zone.called_to.is_none() && has_room,
+                is_optional: zone.called_to.is_none() && may_stay,
             });
         }
         let running = voters.iter().filter(|it| self.is_running(**it)).count();

@@ -80,6 +80,9 @@ pub struct Closed {
     pub until: i64,
     /// The store that has its contents. If another is configured, the zone must open to move them.
     pub store: String,
+    /// Its last revision, by which a backup knows that it need not open the zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
 }
 
 /// A zone and its assignment.
@@ -98,6 +101,9 @@ pub struct RootFacts {
     pub origin: i64,
     /// The bucket that has its contents, or nothing.
     pub bucket: String,
+    /// Whether the cluster was restored as a detached copy.
+    #[serde(default)]
+    pub is_copy: bool,
 }
 
 /// Changed entries by zone id. `None` removes an entry.

@@ -2,7 +2,8 @@
 //! variables.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 use rustix::process::{Resource, Rlimit, Signal as Number, getrlimit, setrlimit};
@@ -72,6 +73,15 @@ pub fn find_program(name: &str) -> Option<PathBuf> {
 pub fn host_name() -> String {
     let system = rustix::system::uname();
     system.nodename().to_string_lossy().into_owned()
+}
+
+/// Identifies a folder until the machine restarts. A copy of the folder or of the machine's disk gives
+/// another result.
+pub fn place_of(folder: &Path) -> Option<String> {
+    let boot =
+        std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| host_name());
+    let folder = folder.metadata().ok()?;
+    Some(format!("{} {} {}", boot.trim(), folder.dev(), folder.ino()))
 }
 
 /// Returns the value of an environment variable.

@@ -17,6 +17,7 @@ mod contexts;
 mod credentials;
 mod federation;
 mod files;
+mod health;
 mod history;
 mod hooks;
 mod jobs;
@@ -367,6 +368,7 @@ lists! {
     Duplicates = DuplicatesResponse { sets };
     RetentionPolicy = ListRetentionResponse { policies };
     StoreMount = ListStoresResponse { stores };
+    HealthProblem = ListProblemsResponse { problems };
     Job = ListJobsResponse { jobs };
     Group = ListGroupsResponse { groups };
     QuotaUse = ListQuotasResponse { quotas };
@@ -383,6 +385,7 @@ lists! {
     AccountProvider = ListAccountProvidersResponse { providers };
     StoreAccount = ListAccountsResponse { accounts };
     Refusal = ListRefusalsResponse { refusals };
+    ReadAudit = ListReadAuditsResponse { directories };
     Verdict = CheckRelationsResponse { verdicts };
 }
 

@@ -12,8 +12,8 @@ use http::request::Parts;
 use http_body_util::Limited;
 use nexus_api::{AgentState, CALL_HEADER, MOUNT_DEPTH_MAX, ROOT_ZONE, VIA_HEADER};
 use nexus_app::{
-    GUEST_HEADER, Itinerary, MEMBER_CALLER_HEADER, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential,
-    is_root_administrator, zone_of_key,
+    GUEST_HEADER, INCARNATION_HEADER, Itinerary, MEMBER_CALLER_HEADER, ROOT_ADMINISTRATOR_SUFFIX,
+    is_peer_credential, is_root_administrator, zone_of_key,
 };
 use nexus_dispatch::Idempotency;
 use nexus_kernel::{Error, Result, Timestamp};
@@ -129,13 +129,13 @@ async fn peer_context(shared: &Shared, parts: &Parts, credential: &str) -> Resul
     {
         return shared.site()?.authenticate_site(credential);
     }
-    let guest = parts
-        .headers
-        .get(GUEST_HEADER)
-        .and_then(|value| value.to_str().ok());
+    let [guest, incarnation] = [GUEST_HEADER, INCARNATION_HEADER].map(|name| {
+        let value = parts.headers.get(name).and_then(|it| it.to_str().ok());
+        value.unwrap_or_default()
+    });
     let site = shared.site()?;
     let context = site
-        .authenticate_peer(credential, guest.unwrap_or_default())
+        .authenticate_peer(credential, guest, incarnation)
         .await?;
     audit::note_caller(&context.principal);
     apply_rate_limit(&parts.headers, || shared.admit()).await?;

@@ -40,7 +40,10 @@ pub(crate) fn as_member(response: Response) -> Response {
 
 /// Rejects a request that has not reached a handler, and is therefore always safe to retry.
 pub(crate) fn reject_unhandled(protocol: Protocol, why: &Error) -> Response {
-    let error = Error::new(why.kind(), why.message().to_owned());
+    let mut error = Error::new(why.kind(), why.message().to_owned());
+    if let Some(component) = why.fact(nexus_api::FAILED_COMPONENT) {
+        error = error.with(nexus_api::FAILED_COMPONENT, component);
+    }
     protocol.refuse(match why.kind() {
         Kind::Unavailable => error.with(RETRY_AFTER_MS, 100),
         _ => error,

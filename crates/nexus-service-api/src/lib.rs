@@ -21,6 +21,7 @@ mod actor;
 mod admission;
 mod authorizer;
 mod context;
+mod detached;
 #[doc(hidden)]
 pub mod entities;
 mod env;
@@ -44,6 +45,8 @@ pub use actor::{ACTOR_BYTES_MAX, check_actor, parse_actor};
 pub use admission::{Effect, PendingChange};
 pub use authorizer::{Action, Authorizer, HIDDEN, Target};
 pub use context::{Context, Principal, PrincipalKind, Revocation, Rights};
+#[doc(hidden)]
+pub use detached::{DetachedHttp, detached_copy};
 pub use env::{Clock, Entropy, SystemClock, SystemEntropy};
 pub use fence::{FENCES_MAX, Fence};
 pub use guest::Guest;

@@ -11,7 +11,7 @@ use nexus_kernel::Result;
 pub struct HookCall {
     /// True if the operation has not been performed yet.
     pub before: bool,
-    /// `write`, `read`, `delete`, `mkdir`, `copy` or `rename`.
+    /// `write`, `read`, `bulk-read`, `delete`, `mkdir`, `copy` or `rename`.
     pub action: &'static str,
     /// The path of the operation.
     pub path: String,

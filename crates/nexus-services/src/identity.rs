@@ -26,6 +26,7 @@ use store::KeyStore;
 
 mod agents;
 mod delegation;
+mod departures;
 mod directory;
 mod in_force;
 mod key_logins;
@@ -39,13 +40,16 @@ mod rules;
 mod s3_credentials;
 mod scim_tokens;
 mod secret;
+mod sentences;
 mod sessions;
 mod storage;
 mod store;
 mod users;
 
 pub use crate::profile::{EntryKind, Profile};
-pub use directory::{Directory, Entry, EntryChange, Listing};
+#[doc(hidden)]
+pub use departures::{Identity, Standing};
+pub use directory::{AccountListener, Directory, Entry, EntryChange, Listing};
 pub use in_force::InForce;
 pub use key_logins::{LOGIN_LINK_SECONDS, LoginRequest, LoginSecret, LoginStep};
 pub use oauth::{Consent, OAuth, TokenRequest, Tokens};
@@ -67,7 +71,8 @@ pub const KEYS_MAX: usize = 10_000;
 pub const BEARER: &str = "bearer";
 
 /// The user that owns the first key.
-const FIRST_ADMIN: &str = "admin";
+#[doc(hidden)]
+pub const FIRST_ADMIN: &str = "admin";
 
 /// The dependencies of the key service.
 #[derive(Clone)]

@@ -247,7 +247,9 @@ impl Links {
         self.check_password(id, &link, password).await?;
         let maker = self.people.bearer(&link.voucher).ok_or_else(gone)?;
         let prefix = link.prefix().map(str::to_owned);
-        let reader = Context::new(Arc::new(Principal { prefix, ..maker }));
+        let mut reader = Context::new(Arc::new(Principal { prefix, ..maker }));
+        // The record of reads must tell a visitor from the link's maker.
+        reader.session = Some(format!("link-{id}").into());
         match tree.find(&reader, &link.path, LinkCheck::Owner).await {
             Ok(target)
                 if target.borders == link.borders
@@ -370,4 +372,19 @@ fn describe(id: &str, link: &Link) -> PublicLink {
         address: None,
         warnings: Vec::new(),
     }
+}
+
+/// Describes the links of a zone that somebody can follow.
+#[doc(hidden)]
+#[compile_once]
+pub async fn valid_links(people: &People) -> Result<Vec<String>> {
+    let all = Register::<Link>::open(&*people.parts().settings)
+        .await?
+        .all();
+    let valid = all
+        .iter()
+        .filter(|(_, it)| !it.has_expired(people.now()) && people.bearer(&it.voucher).is_some());
+    Ok(valid
+        .map(|(id, it)| format!("link {id} to {} of {}", it.path, it.maker))
+        .collect())
 }

@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_api::{Component, HealthProblem};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{RETRY_AFTER_MS, Rate};
 use nexus_store_api::CacheStore;
@@ -30,6 +31,8 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const COUNTER_LIFETIME: Duration = Duration::from_secs(600);
 /// At this many buckets, full ones are evicted, because they hold no information.
 const BUCKETS_MAX: usize = 20_000;
+/// The cache store gives up on a call quickly, so one failure does not show that it is down.
+const PROBES: usize = 5;
 
 /// The token buckets of all keys. Must be used inside a Tokio runtime.
 pub struct Rates {
@@ -52,6 +55,27 @@ impl Rates {
             usual,
             shared: Arc::new(Shared { store, buckets }),
         }
+    }
+
+    /// Tests the cache store.
+    pub async fn problems(&self) -> Vec<HealthProblem> {
+        for _ in 0..PROBES {
+            if self
+                .shared
+                .store
+                .add("probe", 1, REPORT_INTERVAL)
+                .await
+                .is_some()
+            {
+                return Vec::new();
+            }
+            tokio::time::sleep(REPORT_INTERVAL).await;
+        }
+        vec![HealthProblem::new(
+            Component::Cache,
+            "The cache store does not answer, so each node counts rate limits by itself.",
+            "check the Redis server in `cache_store`; `nexus-node config check` tests it",
+        )]
     }
 
     /// Counts one request against a key. `own` is the key's own rate, which overrides the default.

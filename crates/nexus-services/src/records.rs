@@ -154,6 +154,12 @@ impl Records {
         Ok(progress.status(store.dialect(), self.projector.newest().await?))
     }
 
+    /// Reports why the tables cannot be updated.
+    #[must_use]
+    pub fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        Vec::from_iter(self.projector.progress.problem())
+    }
+
     /// Waits until the tables include a revision. It keeps waiting through a database outage.
     ///
     /// # Errors

@@ -5,11 +5,10 @@
 //! long enough to be chosen at random, and both authenticate the credential's name. Rotating the
 //! master key therefore re-encrypts only 32 bytes for each credential.
 
-use std::str::FromStr;
-
 use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use nexus_api::{Credential, SetCredential};
+use nexus_api::{Component, Credential, HealthProblem, SetCredential};
+use nexus_encryption::fingerprint;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Service};
@@ -21,49 +20,13 @@ use crate::register::{Register, Registered, check_label};
 
 mod texts;
 
+pub use nexus_encryption::MasterKeys;
 pub use texts::{SealedText, StoredSecret};
 
 type Key = [u8; 32];
 const NONCE_BYTES: usize = 24;
-
-/// The master keys. All of them can decrypt, and the first one encrypts.
-#[derive(Clone, Default)]
-pub struct MasterKeys(Vec<Key>);
-
-impl MasterKeys {
-    /// Derives a key for one purpose from each master key, beginning with the current one. Each
-    /// comes with the fingerprint of its master key.
-    #[must_use]
-    pub fn derive(&self, purpose: &'static str) -> Vec<(String, [u8; 32])> {
-        let fingerprints = self.0.iter().map(fingerprint);
-        fingerprints.zip(self.derived_keys(purpose)).collect()
-    }
-
-    fn derived_keys(&self, purpose: &'static str) -> impl Iterator<Item = Key> {
-        let derive = move |master: &Key| blake3::derive_key(purpose, master);
-        self.0.iter().map(derive)
-    }
-}
-
-impl FromStr for MasterKeys {
-    type Err = Error;
-
-    /// Parses random strings separated by whitespace, each of which is one master key.
-    fn from_str(text: &str) -> Result<Self> {
-        let words: Vec<_> = text
-            .trim_start_matches('\u{feff}')
-            .split_whitespace()
-            .collect();
-        if words.is_empty() || words.iter().any(|word| word.len() < 32) {
-            return Err(Error::invalid(
-                "a master key must be a line of at least 32 random characters; generate \
-                 one with `openssl rand -hex 32`",
-            ));
-        }
-        let key = |word: &str| blake3::derive_key("nexus master key", word.as_bytes());
-        Ok(Self(words.into_iter().map(key).collect()))
-    }
-}
+/// The maximum number of credentials that one problem names.
+const NAMED_MAX: usize = 10;
 
 /// The encrypted credentials of a zone.
 #[derive(nexus_macros::SendSync)]
@@ -104,7 +67,7 @@ impl Vault {
             parts,
         };
         for (name, sealed) in vault.sealed.all().iter() {
-            match (vault.key_of(name, sealed), vault.masters.0.first()) {
+            match (vault.key_of(name, sealed), vault.masters.all().first()) {
                 (Ok(key), Some(first)) if fingerprint(first) != sealed.master => {
                     let anew = Sealed {
                         master: fingerprint(first),
@@ -130,7 +93,7 @@ impl Vault {
     pub async fn set(&self, who: &Context, ask: SetCredential) -> Result<Credential> {
         administer(&*self.parts.authorizer, who).await?;
         check_label(Sealed::NOUN, &ask.name)?;
-        let master = self.masters.0.first().ok_or_else(|| {
+        let master = self.masters.all().first().ok_or_else(|| {
             Error::unsupported(
                 "the node has no master key to encrypt credentials with; start it with the \
                  setting `master_key`",
@@ -180,10 +143,24 @@ impl Vault {
         unseal(&self.key_of(name, &sealed)?, name, &sealed.secret)
     }
 
+    /// Reports the credentials whose master key the node lacks.
+    #[must_use]
+    pub fn problems(&self) -> Vec<HealthProblem> {
+        let (all, known) = (self.sealed.all(), self.fingerprints());
+        let broken = all.iter().filter(|it| !known.contains(&it.1.master));
+        let names = Vec::from_iter(broken.map(|it| it.0.as_str()));
+        lacking_master_key("credentials of attached stores", &names, "set them again")
+    }
+
+    /// Returns the fingerprints of the master keys, beginning with the current one.
+    pub(crate) fn fingerprints(&self) -> Vec<String> {
+        self.masters.all().iter().map(fingerprint).collect()
+    }
+
     fn key_of(&self, name: &str, sealed: &Sealed) -> Result<Key> {
         let master = self
             .masters
-            .0
+            .all()
             .iter()
             .find(|key| fingerprint(key) == sealed.master);
         let master = master.ok_or_else(|| {
@@ -209,6 +186,30 @@ impl Vault {
     }
 }
 
+/// Reports the secrets with these `names`, if there are any.
+pub(crate) fn lacking_master_key(
+    what: &str,
+    names: &[&str],
+    otherwise: &str,
+) -> Vec<HealthProblem> {
+    let named = match names.len() {
+        0 => return Vec::new(),
+        1..=NAMED_MAX => names.join(", "),
+        count => format!(
+            "{} and {} more",
+            names[..NAMED_MAX].join(", "),
+            count - NAMED_MAX
+        ),
+    };
+    vec![HealthProblem::new(
+        Component::Credentials,
+        format!("These {what} do not work, because the node lacks their master key: {named}."),
+        format!(
+            "add the former key to `master_key`, after the current one, and restart the node; or {otherwise}"
+        ),
+    )]
+}
+
 fn unseal<T: TryFrom<Vec<u8>>>(key: &Key, name: &str, sealed: &str) -> Result<T> {
     let plain = hex::decode(sealed).ok().and_then(|bytes| {
         let (nonce, msg) = bytes.split_first_chunk::<NONCE_BYTES>()?;
@@ -222,10 +223,6 @@ fn unseal<T: TryFrom<Vec<u8>>>(key: &Key, name: &str, sealed: &str) -> Result<T>
     plain.ok_or_else(|| {
         Error::corrupt("a stored credential is damaged; set it again").with("credential", name)
     })
-}
-
-fn fingerprint(key: &Key) -> String {
-    hex::encode(&blake3::derive_key("nexus master key fingerprint", key)[..6])
 }
 
 fn describe(name: &str, sealed: &Sealed) -> Credential {

@@ -63,6 +63,9 @@ pub struct ListedZone {
     /// In a cluster, whether the members refuse the zone's writes, because the other sites have removed this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_site_removed: bool,
+    /// When the zone was last restored, in nanoseconds. It then repeats the departures that it missed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored: Option<i64>,
 }
 
 /// The member of a cluster that holds the site's replica of a zone.
@@ -243,6 +246,7 @@ impl ZoneList {
             site: None,
             is_frozen: false,
             is_site_removed: false,
+            restored: None,
         }
     }
 

@@ -17,7 +17,10 @@ use crate::view::View;
 
 mod intercepted;
 mod links;
+mod reading;
 mod resolving;
+
+pub use reading::{ContentRead, ReadKind};
 
 /// The start of the key id under which the changes of other sites are logged. No API key has it.
 pub const SITE_KEY: &str = "site:";

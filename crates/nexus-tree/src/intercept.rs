@@ -6,6 +6,9 @@ use bytes::Bytes;
 use nexus_kernel::Result;
 use nexus_service_api::HookCall;
 
+/// The action of a read that is one of many, such as by grep, or that takes a whole directory.
+pub const BULK_READ: &str = "bulk-read";
+
 /// An operation that the caller is authorised to perform.
 #[derive(Clone, Debug)]
 pub struct Intent {

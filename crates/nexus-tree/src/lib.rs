@@ -43,6 +43,7 @@ pub mod places;
 pub mod points;
 pub mod prepared;
 pub mod quota;
+pub mod read_log;
 pub mod receipts;
 pub mod records;
 pub mod resolve;

@@ -1,5 +1,5 @@
-//! The revisions that failovers of an async zone have skipped. A caller that presents one of them has
-//! seen a change that was lost.
+//! The revisions that failovers of an async zone, or rollbacks of a database, have skipped. A caller
+//! that presents one of them has seen a change that was lost.
 
 use std::ops::RangeInclusive;
 
@@ -7,8 +7,8 @@ use nexus_kernel::{Error, Freshness, Metastore, Result, Revision};
 
 use crate::keys;
 
-/// The Raft driver's row with the first and the last revision of each range. A zone is opened again
-/// after a range is added.
+/// The row in which the Raft and PostgreSQL drivers list the first and the last revision of each range.
+/// A zone is opened again after a range is added.
 const SKIPPED: &[u8] = b"\xffraft/skipped";
 
 pub struct LostRevisions(Vec<RangeInclusive<u64>>);
@@ -30,7 +30,7 @@ impl LostRevisions {
             return Ok(());
         };
         Err(Error::not_found(
-            "the revision was lost when the zone's leader failed; read the current state again, and see `nexus zones status`",
+            "the revision was lost when the zone's leader failed or its database was restored; read the current state again, and see `nexus zones status`",
         )
         .with("revision", revision)
         .with("first_lost", range.start())

@@ -29,6 +29,7 @@ use crate::moments::Moments;
 use crate::mounts::MountPoints;
 use crate::prepared::Prepared;
 use crate::quota::{Meter, MeteredObjects, MeteredRows, Quotas};
+use crate::read_log::ReadLog;
 use crate::records::{self, InodeRecord};
 use crate::subtree_leases::SubtreeLeases;
 use crate::types::{FileKind, Ino};
@@ -60,6 +61,7 @@ pub struct Tree {
     pub clock: Arc<dyn Clock>,
     pub hooks: Arc<dyn CommitCallbacks>,
     pub interceptor: OnceLock<Arc<dyn Interceptor>>,
+    pub reads: ReadLog,
     pub cache: MetaCache,
     pub content: Arc<ContentStore>,
     pub inos: InoAllocator,
@@ -125,6 +127,7 @@ const FORMAT_VERSION_HOLDS: u32 = 12;
 /// older versions would change outside its Raft log.
 const FORMAT_VERSION_REPLICAS: u32 = 13;
 /// The storage format of a subzone and its parent, between which older versions would pass on no rules.
+/// A zone with a record of reads has it too, because older versions would record none.
 const FORMAT_VERSION_SUBZONES: u32 = 14;
 const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_SUBZONES;
 
@@ -180,6 +183,7 @@ impl Tree {
             authorizer,
             hooks,
             interceptor: OnceLock::new(),
+            reads: ReadLog::new(Arc::clone(&metastore)),
             cache: MetaCache::new(config.metadata_cache_bytes),
             content: Arc::new(content),
             moments: Moments::after(Arc::clone(&config.clock), newest.as_ref()),

@@ -38,6 +38,8 @@ pub(crate) enum Rule {
     FenceIgnored,
     /// A node exited unexpectedly, or the cluster did not recover.
     Liveness,
+    /// `nexus doctor` missed a lasting fault, or reported one that was healed.
+    Diagnosis,
 }
 
 pub(crate) struct Violation {

@@ -117,6 +117,11 @@ impl Cluster {
         &self.key
     }
 
+    /// Returns the path of `nexus`.
+    pub(crate) fn client_program(&self) -> PathBuf {
+        self.setup.program.with_file_name("nexus")
+    }
+
     /// Builds a `nexus-node` command for a node, wrapped in the command line `before`.
     fn command(&self, node: usize, before: &[String]) -> Command {
         let mut command = network::at(node);

@@ -1,6 +1,7 @@
 //! Injects faults into the cluster and heals them. The seed determines the faults, their order and
 //! their duration. It does not determine which node leads or which requests are in flight.
 
+mod diagnosis;
 mod exits;
 mod kinds;
 

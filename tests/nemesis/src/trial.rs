@@ -98,6 +98,13 @@ pub(crate) fn run(
         history.operations = zone.record().operations().collect();
         verdict.add(&zone.name, check::all(history));
     }
+    if liveness.is_ok()
+        && let Err(error) = nemesis.check_doctor()
+    {
+        verdict
+            .violations
+            .push(Violation::new(Rule::Diagnosis, format!("{error:#}")));
+    }
     let troubles = liveness.err().map(|error| format!("{error:#}"));
     let troubles = troubles.iter().chain(&nemesis.tally.deaths);
     let troubles = troubles.map(|trouble| Violation::new(Rule::Liveness, trouble));

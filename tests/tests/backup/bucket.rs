@@ -10,15 +10,15 @@ use super::{
 };
 use crate::buckets::{CREDENTIALS, uri};
 
-struct S3 {
+pub(super) struct S3 {
     server: Server,
     runtime: Runtime,
     /// The URI of the bucket prefix under which nodes store file contents.
-    store: String,
+    pub(super) store: String,
 }
 
 impl S3 {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let runtime = Runtime::new().unwrap();
         let server = runtime.block_on(Server::start());
         Self {

@@ -64,7 +64,7 @@ fn an_encrypted_bucket_reveals_no_file_and_restores_a_lost_node() {
     );
     assert!(
         cli.fails(["backup", "./a?client_encryption=true"])
-            .contains("only a bucket")
+            .contains("needs a master key")
     );
     node.stop();
     for secret in [MARKER, blake3::hash(text.as_bytes()).to_hex().as_str()] {

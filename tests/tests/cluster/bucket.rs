@@ -9,6 +9,8 @@ use tokio::runtime::Runtime;
 use super::{ask, patiently, read, write};
 use crate::buckets::{CREDENTIALS, uri};
 
+mod rollback;
+
 struct S3 {
     server: Server,
     runtime: Runtime,
@@ -111,6 +113,67 @@ fn a_cluster_moves_to_a_bucket_one_member_at_a_time() {
     patiently(&cli, "verify");
 }
 
+/// Restarts the only member with a wrong secret for the bucket, and lets `add` start a second member.
+fn assert_hands_over(mut cluster: Cluster, store: &str, add: impl FnOnce(&mut Cluster)) {
+    write(&cluster, 0, "/a", text("before").as_bytes());
+    patiently(&cluster.cli(0), "zones create team");
+    cluster.take(0).kill();
+    cluster.start_with(
+        0,
+        &[settings(store), vec![("AWS_SECRET_ACCESS_KEY", "outdated")]].concat(),
+    );
+    let (http, words) = (
+        cluster.http(0),
+        format!("{}: The node cannot read", cluster.address(0)),
+    );
+    crate::doctor::wait_for_risk(&cluster.cli(0), "bucket", &words);
+    Polling::by_request().until("it serves while no other can", || {
+        http.get("/ready").status == 200
+    });
+
+    add(&mut cluster);
+    Polling::by_request().until("it is not ready", || {
+        http.get("/ready").text().contains("bucket")
+    });
+    for path in ["/a", "/zone:team/a"] {
+        Polling::by_process().until("the other member leads", || {
+            cluster
+                .cli(1)
+                .run(["write", path, &text("after")])
+                .status
+                .success()
+        });
+    }
+    crate::doctor::wait_for_risk(&cluster.cli(1), "bucket", &words);
+}
+
+#[test]
+fn a_member_without_the_bucket_hands_over_its_zones() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    let store = s3.url("p");
+    cluster.take(0).kill();
+    cluster.start_with(0, &settings(&store));
+    assert_hands_over(cluster, &store, |cluster| {
+        let (token, new) = (
+            run(&mut cluster.command(0, &["invite"])),
+            cluster.add(Home::new()),
+        );
+        run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
+        cluster.start_with(new, &settings(&store));
+    });
+}
+
+#[test]
+fn a_member_without_the_bucket_hands_over_its_zones_on_a_database() {
+    let (s3, server) = (S3::start(), PostgresServer::start());
+    let store = s3.url("p");
+    let cluster = Cluster::on_database_with(&server.uri("nexus"), 1, &settings(&store));
+    assert_hands_over(cluster, &store, |cluster| {
+        let new = cluster.add(Home::new());
+        cluster.start_with(new, &settings(&store));
+    });
+}
+
 #[test]
 fn a_member_rereads_contents_from_its_disk() {
     let (s3, mut cluster) = (S3::start(), Cluster::of(1));
@@ -146,7 +209,6 @@ fn zones_in_a_bucket_are_backed_up_restored_and_destroyed() {
     cluster.start_with(0, &settings(&store));
     patiently(&cli, "zone create team");
     cli.ok(["write", "/zone:team/a", &content]);
-    assert!(cli.fails(["backup"]).contains("no default destination"));
     assert!(cli.fails(["backup", &store]).contains("another prefix"));
     cli.ok("backup ./saved --check".split(' '));
     cli.ok(["write", "/zone:team/a", &text("later")]);
@@ -169,6 +231,39 @@ fn zones_in_a_bucket_are_backed_up_restored_and_destroyed() {
     assert!(patiently(&cli, "cat /zone:team/a") == content);
     cli.ok("zone destroy team --confirm team".split(' '));
     assert_eq!(s3.keys("p/zones/"), [""; 0]);
+}
+
+#[test]
+fn a_lost_cluster_is_restored_from_its_bucket_with_its_modes() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    let (old, new, content) = (s3.url("p"), s3.url("q"), text("team"));
+    cluster.take(0).kill();
+    cluster.start_with(0, &settings(&old));
+    let cli = cluster.cli(0);
+    patiently(&cli, "zone create team");
+    cli.ok(["write", "/zone:team/a", &content]);
+    patiently(&cli, "zone consistency team async");
+    patiently(&cli, "backup");
+    cluster.take(0).kill();
+
+    let first = cluster.add(Home::new());
+    let restore = |store: &str| {
+        let mut command = std::process::Command::new(nexus_tests::binary("nexus-node"));
+        command.env_clear().envs(settings(store));
+        command.args(["restore", &old, "--set", "cluster.required=true", "--data"]);
+        command.arg(cluster.home(first).data());
+        command
+    };
+    let refusal = String::from_utf8(restore(&old).output().unwrap().stderr).unwrap();
+    assert!(refusal.contains("unused bucket prefix"), "{refusal}");
+    run(&mut restore(&new));
+    let mut init = cluster.command(first, &["init", "--address", &cluster.address(first)]);
+    run(init.envs(settings(&new)));
+    cluster.start_with(first, &settings(&new));
+    let cli = cluster.cli(first);
+    assert!(patiently(&cli, "cat /zone:team/a") == content);
+    let status = patiently(&cli, "--json zone status team");
+    assert!(status.contains(r#""mode":"async""#), "{status}");
 }
 
 #[test]
@@ -281,4 +376,30 @@ fn an_async_zone_keeps_its_contents_in_a_bucket_across_a_failover() {
     }
     s3.wait_for_blobs("p/zones/", 2);
     patiently(&cli, "--zone team verify");
+}
+
+#[test]
+fn a_cluster_backs_up_by_itself_and_collection_spares_the_backup() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    let (store, cli) = (s3.url("p"), cluster.cli_at_any());
+    patiently(&cli, "zones create team");
+    cli.ok(["write", "/zone:team/a", &text("kept")]);
+    cluster.take(0).kill();
+    let schedule = vec![("NEXUS_BACKUP_EVERY", "1s"), ("NEXUS_BACKUP_KEEP", "1000")];
+    cluster.start_with(0, &[settings(&store), schedule].concat());
+    let mut last = serde_json::Value::Null;
+    Polling::by_process().until("there is a complete backup", || {
+        let status = cli.run(["--json", "backup", "status"]).stdout;
+        last = serde_json::from_slice::<serde_json::Value>(&status).unwrap_or_default()["last"]
+            .clone();
+        last["problems"].as_array().is_some_and(Vec::is_empty)
+    });
+    cluster.take(0).kill();
+    cluster.start_with(0, &settings(&store));
+    patiently(&cli, "zones destroy team --confirm team");
+    patiently(
+        &cli,
+        &format!("zones restore team --replace --backup {}", last["id"]),
+    );
+    assert!(cli.ok(["cat", "/zone:team/a"]) == text("kept"));
 }

@@ -85,6 +85,16 @@ fn memories_work_through_a_follower_and_what_is_forgotten_leaves_its_cache() {
     assert_eq!(shown(), "");
 }
 
+/// A follower that has served a file stops doing so once its reads are recorded.
+fn check_reads_are_recorded(cluster: &Cluster, follower: usize) {
+    let (cli, follower) = (cluster.cli_at_any(), [cluster.http(follower)]);
+    patiently(&cli, "write -p /audited/f text");
+    agreed(&follower, &file("/audited/f"));
+    patiently(&cli, "audit start /audited --keep 1d");
+    ask(&follower[0], "GET", &file("/audited/f"), b"").ok();
+    assert!(patiently(&cli, "audit reads").contains("read  /audited/f"));
+}
+
 #[test]
 fn a_follower_answers_as_the_leader_after_every_change() {
     check_random_changes(&Cluster::of(2));
@@ -98,6 +108,7 @@ fn a_member_on_a_database_follows_the_root_zone() {
     check_random_changes(&cluster);
     check_keys_and_roles(&cluster, 1);
     check_downloads(&cluster, 1);
+    check_reads_are_recorded(&cluster, 1);
 }
 
 fn check_random_changes(cluster: &Cluster) {
@@ -150,6 +161,7 @@ fn a_follower_goes_by_the_keys_and_roles_of_now_in_every_zone() {
 fn a_follower_goes_on_serving_reads_when_keys_and_roles_change() {
     let cluster = Cluster::of(2);
     check_keys_and_roles(&cluster, 1 - cluster.leader(0));
+    check_reads_are_recorded(&cluster, 1 - cluster.leader(0));
 }
 
 fn check_keys_and_roles(cluster: &Cluster, follower: usize) {

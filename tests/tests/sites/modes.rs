@@ -252,6 +252,7 @@ fn a_tree_mixes_modes() {
             .text()
             .contains("nexus_sites_unreachable 1")
     );
+    assert!(http.get("/api/v2/problems").text().contains("unreachable"));
     await_metric(&sites, 1, "nexus_replication_lag_seconds");
     await_metric(&sites, 1, "nexus_replication_lag_changes");
     http.write("/notes/g", "still writable").ok();

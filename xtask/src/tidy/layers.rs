@@ -13,6 +13,7 @@ const BUFFERS: &str = "nexus-buffers";
 const RESOURCES: &str = "nexus-resources";
 const OUTBOUND: &str = "nexus-outbound";
 const COMPRESSION: &str = "nexus-compression";
+const ENCRYPTION: &str = "nexus-encryption";
 const CONSOLE: &str = "nexus-console";
 const TEXT: &str = "nexus-text";
 const DOCUMENTS: &str = "nexus-documents";
@@ -36,6 +37,7 @@ pub(super) const REFERENCE_DRIVER: &str = "nexus-driver-memory";
 /// `nexus-driver-http` parses the setting `outbound.hosts`.
 const BELOW_CONFIG: &[&str] = &[
     KERNEL,
+    ENCRYPTION,
     API,
     SERVICE_API,
     STORE_API,
@@ -72,6 +74,24 @@ const BELOW_REPAIR: &[&str] = &[
     "nexus-backup",
     "nexus-relations",
     "nexus-tree",
+];
+const BELOW_SERVICES: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    STORE_API,
+    ENCRYPTION,
+    "nexus-relations",
+];
+const BELOW_AUTOMATION: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    TEXT,
+    FS,
+    KNOWLEDGE,
+    SERVICES,
+    DISPATCH,
 ];
 const BELOW_APP: &[&str] = &[
     KERNEL,
@@ -137,6 +157,7 @@ const BELOW_SERVER: &[&str] = &[
 ];
 const BELOW_CLI: &[&str] = &[
     KERNEL,
+    ENCRYPTION,
     API,
     SERVICE_API,
     ARCHIVE,
@@ -167,7 +188,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API | TYPES => &[KERNEL, API],
         "nexus-proto" => &[KERNEL, API],
-        "nexus-backup" => &[KERNEL, API, ARCHIVE, COMPRESSION],
+        ENCRYPTION => &[KERNEL, SERVICE_API],
+        "nexus-backup" => &[KERNEL, API, ARCHIVE, COMPRESSION, ENCRYPTION],
         "nexus-tree" => &[KERNEL, API, SERVICE_API, TYPES, COMPRESSION],
         FS => &[
             KERNEL,
@@ -178,7 +200,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             TEXT,
             "nexus-tree",
         ],
-        SERVICES => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
+        SERVICES => BELOW_SERVICES,
         OUTBOUND | RESOURCES | "nexus-index" => &[KERNEL],
         KNOWLEDGE => &[
             KERNEL,
@@ -190,17 +212,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             "nexus-index",
             FS,
         ],
-        "nexus-automation" => &[
-            DISPATCH,
-            KERNEL,
-            API,
-            SERVICE_API,
-            TEXT,
-            FS,
-            KNOWLEDGE,
-            SERVICES,
-            DISPATCH,
-        ],
+        "nexus-automation" => BELOW_AUTOMATION,
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
         FUSE_ENGINE => &[KERNEL, TYPES],
         "nexus-fuse" => &[KERNEL, SERVICE_API, FS, FUSE_ENGINE],
@@ -229,7 +241,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 12] = [
+const TESTED_ON_DRIVERS: [&str; 13] = [
+    ENCRYPTION,
     "nexus-sync",
     APP,
     PLACEMENT,

@@ -132,7 +132,10 @@ impl Import {
         let (backups, mut zones) = job.zone()?.backups(who).await?;
         let listed = zones.zones.entries().find(&self.zone);
         if listed.is_ok_and(|zone| job.cursor::<String>().as_ref() == Some(&zone.id)) {
-            // The job was interrupted after the zone had switched to its stores.
+            job.found(
+                "the restore was interrupted after it had replaced the zone, which may lack its mode \
+                 and its newer mounts; run `nexus zones check`",
+            );
             return Ok(());
         }
         // Without a cursor, the job may come from a restored backup, and must not replace a zone unasked.

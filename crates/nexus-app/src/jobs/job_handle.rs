@@ -232,6 +232,26 @@ impl JobHandle {
         });
     }
 
+    pub(crate) fn is_listed(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Records that this verification has found damage, or has ended without finding any.
+    pub(super) async fn note_damage(&self, is_found: bool) {
+        let Some(Listed { registry, .. }) = self.0.as_deref() else {
+            return;
+        };
+        match is_found {
+            true => registry.damage.note_found(registry.now()).await,
+            false => {
+                registry
+                    .damage
+                    .note_clean(self.read(|it| it.job.started))
+                    .await
+            }
+        }
+    }
+
     pub(super) fn read<T: Default>(&self, look: impl FnOnce(&Record) -> T) -> T {
         self.0
             .as_ref()

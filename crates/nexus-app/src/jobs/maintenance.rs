@@ -5,7 +5,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::{GcReport, VerifyProgress};
 use nexus_fs::{Checkpoint, GcProgress, Housekeeping, Session};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 
 use super::JobHandle;
 
@@ -83,7 +83,16 @@ fn recorded(
     let (cursor, mut problems): (Option<String>, u64) = job.cursor().unwrap_or_default();
     let mut reports = start(cursor.as_deref());
     let stream = async_stream::try_stream! {
-        while let Some((report, cursor)) = job.unless_cancelled(reports.try_next()).await? {
+        loop {
+            let next = job.unless_cancelled(reports.try_next()).await;
+            if next.as_ref().is_err_and(|it| it.kind() == Kind::Corrupt) {
+                job.note_damage(true).await;
+            }
+            let next = next?;
+            let Some((report, cursor)) = next else { break };
+            if problems == 0 && (report.problem.is_some() || report.done) {
+                job.note_damage(report.problem.is_some()).await;
+            }
             if let Some(problem) = &report.problem {
                 problems += 1;
                 job.found(problem);

@@ -11,6 +11,7 @@ use nexus_service_api::{Clock, Expect, Settings};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::damage::Damage;
 use super::record::{PREFIXES, Record, cut, finish, setting_of};
 use crate::WeakZone;
 
@@ -42,6 +43,7 @@ pub(super) struct Registry {
     clock: Arc<dyn Clock>,
     /// The zone, once it is being served.
     pub zone: OnceLock<WeakZone>,
+    pub damage: Damage,
     /// The jobs by id.
     entries: Mutex<HashMap<String, Entry>>,
     /// Held from a write to the settings until the in-memory entry matches it.
@@ -51,6 +53,7 @@ pub(super) struct Registry {
 impl Registry {
     pub(super) async fn open(settings: Arc<dyn Settings>, clock: Arc<dyn Clock>) -> Result<Self> {
         let registry = Self {
+            damage: Damage::open(Arc::clone(&settings)).await?,
             settings,
             clock,
             zone: OnceLock::new(),

@@ -26,6 +26,7 @@ use prost::Message;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::health::HealthCall;
 use super::{Entered, MemberZones, Patience, Route, refusals};
 use crate::errors::{in_zone, moving, stopping};
 use crate::site_groups::HolderCall;
@@ -53,6 +54,7 @@ enum Call {
     Zone(String, ZoneCall),
     /// A call for the member that holds the site's replica of the zone with this name.
     Holder(String, HolderCall),
+    Health(HealthCall),
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -234,6 +236,7 @@ impl MemberZones {
                     .await
             }
             Call::HasTransactions | Call::HasSubzones => Ok(Bytes::new()),
+            Call::Health(call) => Ok(self.answer_about_health(call).await),
             Call::Drain => {
                 self.is_drained.store(true, Ordering::Relaxed);
                 Ok(Bytes::new())
@@ -436,6 +439,17 @@ impl MemberZones {
             Feature::Subzones => Call::HasSubzones,
         };
         self.send(node, call, Bytes::new()).await?.map(drop)
+    }
+
+    pub(super) async fn ask_about_health<T: DeserializeOwned>(
+        self: &Arc<Self>,
+        node: NodeId,
+        call: HealthCall,
+    ) -> Result<T> {
+        let limit = call.time_limit();
+        let answer = tokio::time::timeout(limit, self.send(node, Call::Health(call), Bytes::new()));
+        let late = |_| Error::unavailable("the member does not answer; see its log");
+        from_json(&answer.await.map_err(late)?.flatten()?)
     }
 
     /// Makes the leader of a new zone create it.

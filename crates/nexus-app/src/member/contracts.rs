@@ -27,6 +27,10 @@ pub trait Replication: Send + Sync + 'static {
         false
     }
 
+    /// Passes the root zone to one of the `successors`, if this node leads it. This is called periodically,
+    /// and with no successors while the node may lead.
+    async fn yield_root_to(&self, _successors: &[NodeId]) {}
+
     /// Returns the state of this node's stores.
     fn condition(&self) -> Condition;
 

@@ -88,6 +88,7 @@ impl MemberZones {
             profile: self.profile.clone(),
             is_stalled: condition.is_stalled,
             is_drained: self.is_drained(),
+            stands_aside: self.stands_aside(),
             spare_bytes: condition.spare_bytes,
             open: open.chain(root).collect(),
             failing: failures.keys().cloned().chain(condition.damaged).collect(),

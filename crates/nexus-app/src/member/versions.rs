@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_federation::Feature;
-use nexus_kernel::Kind;
+use nexus_kernel::{Error, Kind};
 use nexus_placement::NodeId;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -49,10 +49,7 @@ impl MemberZones {
         let begun = Instant::now();
         let known = match timeout(PROBE_WITHIN, self.probe(node, feature)).await {
             Ok(Ok(())) => Known::Upgraded,
-            // An older version refuses the connection, or cannot read the call.
-            Ok(Err(error)) if matches!(error.kind(), Kind::Unsupported | Kind::Corrupt) => {
-                return true;
-            }
+            Ok(Err(error)) if is_from_older(&error) => return true,
             _ => Known::Unreachable {
                 ask_at: begun + begun.elapsed() * PAUSE_FACTOR,
             },
@@ -60,4 +57,9 @@ impl MemberZones {
         self.versions.0.lock().insert((node, feature), known);
         false
     }
+}
+
+/// An older version refuses the connection, or cannot read the call.
+pub(super) fn is_from_older(error: &Error) -> bool {
+    matches!(error.kind(), Kind::Unsupported | Kind::Corrupt)
 }

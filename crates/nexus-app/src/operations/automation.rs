@@ -10,10 +10,11 @@ use nexus_api::{
 };
 use nexus_automation::Automation;
 use nexus_dispatch::requests::Inspect;
-use nexus_fs::Session;
+use nexus_fs::{BULK_READ, Session};
 use nexus_kernel::Result;
 use nexus_services::task::run_to_completion;
 
+use super::audit::check_members_observe_reads;
 use super::{Call, Table};
 use crate::audit::note_wait;
 
@@ -53,7 +54,18 @@ fn groups_of_caller(call: &Call) -> Result<Vec<String>> {
     }
 }
 
+async fn add_hook(call: Call, request: AddHook) -> Result<nexus_api::Hook> {
+    if request.actions.iter().any(|action| action == BULK_READ) {
+        check_members_observe_reads(&call).await?;
+    }
+    changed(call, request, |it, files, request| {
+        Box::pin(it.hooks.add(files, request))
+    })
+    .await
+}
+
 pub(super) fn serve(table: &mut Table) {
+    table.serve(add_hook);
     table.handle(|call, request: Inspect| async move {
         call.services()?
             .automation()?
@@ -102,7 +114,6 @@ pub(super) fn serve(table: &mut Table) {
         ReplayWebhook => it.webhooks.replay(files, request);
         CreateExporter => it.exporters.create(files, request);
         RemoveExporter => it.exporters.remove(files, &request.name);
-        AddHook => it.hooks.add(files, request);
         RemoveHook => it.hooks.remove(files, &request.name);
         EnablePlugin => it.hooks.enable_plugin(files, request);
         DisablePlugin => it.hooks.disable_plugin(files, &request.name);

@@ -1,7 +1,8 @@
 //! Handlers for the operations on backups and on archives of single zones.
 
-use futures::StreamExt;
-use nexus_api::{GetBackupStatus, PrincipalKind, RecordBackup};
+use futures::{StreamExt, stream};
+use nexus_api::{CutZones, GetBackupStatus, PrincipalKind, RecordBackup};
+use nexus_dispatch::Items;
 use nexus_dispatch::requests::{ExportArchive, ImportArchive};
 use nexus_fs::ExportOptions;
 use nexus_kernel::Error;
@@ -51,11 +52,29 @@ pub(super) fn serve(table: &mut Table) {
         backups.record(call.context(), request.backup).await?;
         backups.status().await
     });
+    serve_archives(table);
+}
+
+fn serve_archives(table: &mut Table) {
+    table.stream(|call, Items(request): Items<CutZones>| async move {
+        let (backups, zones) = call.zone()?.backups(call.context()).await?;
+        let attempt = backups.begin(call.context(), &request.destination).await;
+        let (cut, held) = zones.cut(request).await?;
+        let closing = call.zone()?.app.closing.clone().cancelled_owned();
+        let items = stream::iter([Ok(cut)])
+            .chain(stream::pending())
+            .take_until(closing);
+        Ok(items.inspect(move |_| _ = (&attempt, &held)).boxed())
+    });
     table.handle(|call, request: ExportArchive| async move {
         let stays_here = call.zone().ok().map(|zone| zone.requests.hold());
         let archive = match request {
-            ExportArchive::Whole { secrets } => {
-                call.files.export_zone(ExportOptions { secrets }).await
+            ExportArchive::Whole { secrets, cut } => {
+                call.files.check_administers().await?;
+                let state = cut.map(|cut| call.zone()?.site()?.take_held_state(&cut));
+                call.files
+                    .export_state(ExportOptions { secrets }, state.transpose()?)
+                    .await
             }
             ExportArchive::Rest(progress, blobs) => call.files.export_rest(progress, blobs).await,
         };

@@ -72,6 +72,9 @@ fn peers(table: &mut Table) {
     table.serve(|call, request| async move {
         site(&call)?.announce_move(call.context(), request).await
     });
+    table.serve(
+        |call, request| async move { site(&call)?.choose_node(call.context(), request).await },
+    );
     table.serve_message(|call, Raw(request)| async move {
         site(&call)?.attach_peer(request).await?;
         Ok(Raw(AttachShareResponse {}))
@@ -81,9 +84,6 @@ fn peers(table: &mut Table) {
         Ok(Raw(ReleaseShareResponse {}))
     });
     table.serve_message(|call, Raw(request): Raw<DescribePeerRequest>| async move {
-        site(&call)?
-            .describe_for_peer(&request.peer_secret)
-            .await
-            .map(Raw)
+        site(&call)?.describe_for_peer(request).await.map(Raw)
     });
 }

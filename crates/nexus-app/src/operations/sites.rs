@@ -47,16 +47,19 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve_message(|call, Raw(request)| async move {
         let body = site(&call)?.enrol(request).await?;
-        Ok(Raw(SiteReply { body }))
+        Ok(Raw(SiteReply {
+            body,
+            ..SiteReply::default()
+        }))
     });
     table.serve_message(|call, Raw(message)| async move {
         let (site, closing) = (site(&call)?, &call.zone()?.app.closing);
         let reply = closing
             .run_until_cancelled(site.receive(call.context(), message))
             .await;
-        let body = reply
+        reply
             .ok_or_else(stopping)
-            .map_err(Error::outcome_unknown)??;
-        Ok(Raw(SiteReply { body }))
+            .map_err(Error::outcome_unknown)?
+            .map(Raw)
     });
 }

@@ -91,6 +91,14 @@ impl Owner {
             Self::Root(root, _) => parts.map(|(app, services)| root.beside(app, services))?,
             Self::Member(member) => member.adopt(&zone, parts)?,
         };
+        if let (Some(restored), Ok(site)) = (zone.restored, served.site())
+            && let Err(error) = site.repeat_departures(restored).await
+        {
+            served.app.closing.cancel();
+            drop((site, served));
+            registry.host.close_unused(&zone).await;
+            return Err(error.to_not_applied());
+        }
         served.app.zone.impose_storage_quota(zone.storage_quota);
         let open = OpenZone::new(served, zone, begun.elapsed());
         open.zone.start_automation();
@@ -163,7 +171,7 @@ impl Owner {
             Some(barrier) => barrier.pass_for_now().await.is_ok(),
             None => true,
         };
-        let sleeps = match may_answer {
+        let mut sleeps = match may_answer {
             false => None,
             true if registry.host.is_moving(&zone).await || !finish_work(&idle).await? => {
                 return Ok(());
@@ -183,6 +191,9 @@ impl Owner {
             };
             if let Some(open) = unused {
                 open.zone.app.closing.cancel();
+                if let (Some(closed), Ok(site)) = (&mut sleeps, idle.site()) {
+                    closed.revision = site.settled_revision().await.ok().flatten();
+                }
                 drop((open, idle));
                 registry.host.close_unused(&zone).await;
                 if sleeps.is_some() {

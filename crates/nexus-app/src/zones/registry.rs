@@ -29,8 +29,11 @@ pub(crate) struct Registry {
     /// The zones that have just come to this node, and may have background work.
     pub(super) arrivals: parking_lot::Mutex<BTreeSet<String>>,
     pub(super) has_arrivals: Notify,
+    /// Outside a cluster, the revisions of the zones that are closed as idle, by id.
+    pub(super) closed_at: parking_lot::Mutex<HashMap<String, u64>>,
     /// The latest metrics of replication, if this registry serves changes.
     pub replication: parking_lot::Mutex<Vec<crate::Sample>>,
+    pub findings: super::health::Findings,
 }
 
 /// The time and error of the last failure to open a zone. Requests that waited for that attempt get
@@ -46,6 +49,8 @@ impl Registry {
             locks: parking_lot::Mutex::default(),
             arrivals: parking_lot::Mutex::default(),
             has_arrivals: Notify::new(),
+            closed_at: parking_lot::Mutex::default(),
+            findings: super::health::Findings::default(),
             replication: parking_lot::Mutex::default(),
         }
     }

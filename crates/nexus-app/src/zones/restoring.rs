@@ -31,16 +31,21 @@ impl Zones {
             let earlier = job.cursor::<String>();
             let staged = self.stage(&who, &request, earlier.as_deref(), &job).await?;
             let _guard = self.open.lock(&staged.name).await;
+            let (existed, mut replaced) = (self.list.find(&request.name).is_ok(), None);
             let filled = async {
                 let present = self
                     .present(&root, &request.name, earlier.is_some())
                     .await?;
                 let report = self
-                    .fill(present, &who, &staged, &request.name, archive)
+                    .fill(present.as_ref(), &who, &staged, &request.name, archive)
                     .await?;
+                if let Some(site) = present.and_then(|it| it.zone.site().ok()) {
+                    // A zone that cannot describe itself may be the reason for the restore.
+                    replaced = site.before_restore().await.ok();
+                }
                 job.begin_commit().await.map(|()| report)
             };
-            let filled = filled.await;
+            let mut filled = filled.await;
             let swapped = match &filled {
                 Ok(report) => {
                     let mut staged = ListedZone::clone(&staged);
@@ -50,6 +55,13 @@ impl Zones {
                 Err(_) if job.may_resume() => return filled,
                 Err(_) => Ok(()),
             };
+            // The copies that the node makes for itself are not jobs, and arrange their own mounts.
+            if let (Ok(report), Ok(()), Ok(site)) = (&mut filled, &swapped, root.site())
+                && job.is_listed()
+            {
+                let lost = site.after_restore(&request.name, existed, replaced).await;
+                report.problems.extend(lost);
+            }
             // If the outcome of the swap is unknown, the zone may use either set of stores. The
             // next start of the node determines which.
             if !matches!(&swapped, Err(error) if error.outcome() == Outcome::Unknown) {
@@ -141,14 +153,14 @@ impl Zones {
 
     async fn fill(
         &self,
-        present: Option<OpenZone>,
+        present: Option<&OpenZone>,
         who: &Context,
         staged: &ListedZone,
         name: &str,
         archive: ByteStream,
     ) -> Result<RestoreReport> {
-        let _stays_here = present.as_ref().map(|open| open.zone.requests.hold());
-        let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
+        let _stays_here = present.map(|open| open.zone.requests.hold());
+        let replaced = present.map(|open_zone| &open_zone.zone.app.zone);
         let host = &self.open.host;
         let report = host.import(staged, name, archive, replaced).await?;
         if let Some(site) = &report.site {

@@ -53,6 +53,7 @@ impl Owner {
         Ok(Closed {
             until: housekeeping.map_or(until, |due| due.0.min(until)),
             store: self.registry().host.contents_store(),
+            revision: None,
         })
     }
 
@@ -65,6 +66,11 @@ impl Owner {
             Self::Root(root, zones)
                 if zones.opens_on_demand() && root.services.automation.is_some() =>
             {
+                let mut revisions = zones.open.closed_at.lock();
+                match closed.as_ref().and_then(|it| it.revision) {
+                    Some(revision) => revisions.insert(zone.id.clone(), revision),
+                    None => revisions.remove(&zone.id),
+                };
                 root.app.zone.journal()
             }
             // The zones never close, or this node only reads them.
@@ -72,7 +78,7 @@ impl Owner {
         };
         let (name, mut edits) = (record_of(zone), ProgressEdits::default());
         match closed {
-            Some(Closed { until, store }) => edits.put(
+            Some(Closed { until, store, .. }) => edits.put(
                 &name,
                 [&until.to_be_bytes(), store.as_bytes()].concat().into(),
             ),
@@ -96,6 +102,7 @@ impl Owner {
                 let closed = record.split_first_chunk().map(|(until, store)| Closed {
                     until: i64::from_be_bytes(*until),
                     store: String::from_utf8_lossy(store).into_owned(),
+                    revision: None,
                 });
                 (closed, &root.app.clock)
             }

@@ -177,6 +177,7 @@ fn verdict(answer: &[u8]) -> Result<Verdict> {
 }
 
 fn program(context: &ZoneContext, name: &str) -> Result<PathBuf> {
+    context.means.check_not_detached("hook programs")?;
     let folder = context.means.programs.as_ref().ok_or_else(|| {
         Error::unsupported(
             "hook programs are disabled on this node; set `hooks.programs` to the folder that \

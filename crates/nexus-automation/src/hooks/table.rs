@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::{HookFailure, HookTime};
-use nexus_fs::{FEED_PATTERNS_MAX, Intent, Interceptor, PathPattern};
+use nexus_fs::{BULK_READ, FEED_PATTERNS_MAX, Intent, Interceptor, PathPattern};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::guest::qualify;
 use nexus_service_api::{HookCall, Verdict};
@@ -24,8 +24,10 @@ use crate::context::{Counts, Dependencies, ZoneContext, truncated_to};
 use crate::sandbox_forks::Refusals;
 use crate::yaml::unknown;
 
-pub(super) const READ: &str = "read";
-pub(super) const ACTIONS: [&str; 6] = ["write", READ, "delete", "mkdir", "copy", "rename"];
+const READ: &str = "read";
+pub(super) const ACTIONS: [&str; 7] = [
+    "write", READ, BULK_READ, "delete", "mkdir", "copy", "rename",
+];
 const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of queued calls to `after` hooks. Further calls are dropped and counted as
 /// failures.
@@ -36,6 +38,10 @@ tokio::task_local! {
     /// Set while a hook runs. A plugin's own reads do not trigger hooks, because the plugin would
     /// call itself recursively.
     pub(super) static IN_A_HOOK: ();
+}
+
+pub(super) fn is_read(action: &str) -> bool {
+    matches!(action, READ | BULK_READ)
 }
 
 pub(super) enum Target {
@@ -252,9 +258,9 @@ impl Table {
         hooks.sort_by(|a, b| (a.rule.order, &a.name).cmp(&(b.rule.order, &b.name)));
         let actions = || hooks.iter().flat_map(|hook| &hook.rule.actions);
         self.hears_reads
-            .store(actions().any(|action| action == READ), Relaxed);
+            .store(actions().any(|action| is_read(action)), Relaxed);
         self.hears_changes
-            .store(actions().any(|action| action != READ), Relaxed);
+            .store(actions().any(|action| !is_read(action)), Relaxed);
         self.hooks.store(Arc::new(hooks));
     }
 
@@ -324,7 +330,7 @@ impl Interceptor for Table {
             let refusal = refusal
                 .with("hook", &hook.name)
                 .with("path", &intent.call.path);
-            if intent.call.action != READ {
+            if !is_read(intent.call.action) {
                 self.refusals
                     .note(&intent.call.path, || refusal.to_string());
             }

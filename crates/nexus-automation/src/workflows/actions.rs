@@ -52,6 +52,9 @@ pub(super) struct Attempt<'a> {
 }
 
 pub(super) fn model(context: &ZoneContext) -> Result<&dyn LanguageModel> {
+    context
+        .means
+        .check_not_detached("the language model of workflows")?;
     let model = context.means.model.as_deref();
     model.ok_or_else(|| {
         Error::unsupported(

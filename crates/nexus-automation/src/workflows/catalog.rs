@@ -26,7 +26,7 @@ pub(super) const AHEAD_MAX: i64 = 3_600_000_000_000;
 /// The stored record of an enabled workflow. It includes a copy of the file's text, because a user
 /// who may edit the file does not necessarily have the owner's permissions.
 #[derive(Serialize, Deserialize)]
-pub(super) struct EnabledRecord {
+pub(crate) struct EnabledRecord {
     /// Stays the same until the workflow is disabled, or is enabled with a different API key.
     pub id: String,
     pub text: String,

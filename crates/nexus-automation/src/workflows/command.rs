@@ -57,6 +57,9 @@ impl Attempt<'_> {
         let ((runner, _), directory) = (self.recorded()?, &self.workflow.directory);
         runner.catalog.check_commands(directory)?;
         self.crosses(directory).await?;
+        self.context
+            .means
+            .check_not_detached("the commands of workflows")?;
         let sandbox = runner.sandbox.as_ref();
         let sandbox = sandbox.ok_or_else(|| {
             Error::unsupported("this node has no sandbox, so it cannot perform `run` steps")

@@ -6,10 +6,9 @@ use std::time::Duration;
 use nexus_config::registry::ObjectDriver;
 use nexus_config::stores::bucket_of;
 use nexus_config::{Config, StoreUri};
-use nexus_driver_tiered::{EncryptedStore, EncryptionConfig, check_not_encrypted};
+use nexus_encryption::{EncryptedStore, EncryptionConfig, check_not_encrypted};
 use nexus_kernel::{Error, Kind, ObjectStore, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::SystemEntropy;
 use nexus_store_api::guards::read_only_objects;
 
 /// How long the start of a node waits for the bucket's data key.
@@ -38,11 +37,7 @@ pub async fn connect(
         return Ok(Some(bucket));
     }
     let may_write = writable && !config.read_only;
-    let keys = EncryptionConfig {
-        masters: config.master_keys()?.derive("nexus bucket encryption"),
-        may_write,
-        entropy: Arc::new(SystemEntropy),
-    };
+    let keys = EncryptionConfig::new(&config.master_keys()?, may_write);
     let store = EncryptedStore::open(bucket, folder, keys).await;
     let store: Arc<dyn ObjectStore> = Arc::new(store.map_err(located)?);
     Ok(Some(match may_write {

@@ -8,7 +8,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use nexus_config::stores::{bucket_of, needs_data_folder};
 use nexus_config::{Config, StoreUri};
-use nexus_driver_tiered::{DiskCache, DiskCacheConfig, SharedBucket, SharedConfig};
+use nexus_driver_tiered::{
+    DiskCache, DiskCacheConfig, HasZone, RecoveryWindow, SharedBucket, SharedConfig,
+};
 use nexus_host::{Backend, Capabilities, OpenStores};
 use nexus_kernel::{Error, Freshness, ObjectStore, Result};
 use nexus_platform::folders::{disk_space, remove_folder};
@@ -32,14 +34,35 @@ struct WithBucket {
 
 /// Returns `below` with its contents in the configured bucket, if there is one, without contacting it.
 pub fn with_bucket(config: &Config, below: Arc<dyn Backend>) -> Arc<dyn Backend> {
+    wrap(config, below, None)
+}
+
+/// Like [`with_bucket`], for a database. The bucket keeps deleted contents for the recovery window.
+pub fn with_recoverable_bucket(
+    config: &Config,
+    below: Arc<dyn Backend>,
+    has_zone: Box<HasZone>,
+) -> Arc<dyn Backend> {
+    let length = config.recovery_window.unwrap_or_default();
+    wrap(config, below, Some(RecoveryWindow { length, has_zone }))
+}
+
+fn wrap(
+    config: &Config,
+    below: Arc<dyn Backend>,
+    recovery: Option<RecoveryWindow>,
+) -> Arc<dyn Backend> {
     Arc::new(WithBucket {
         below,
-        bucket: bucket(config),
+        bucket: bucket(config, recovery),
         holds_root: true.into(),
     })
 }
 
-fn bucket(config: &Config) -> Option<(Arc<SharedBucket>, Arc<DiskCache>)> {
+fn bucket(
+    config: &Config,
+    recovery: Option<RecoveryWindow>,
+) -> Option<(Arc<SharedBucket>, Arc<DiskCache>)> {
     let (uri, settings) = (bucket_of(config)?.clone(), Arc::new(config.clone()));
     let shared = SharedConfig {
         location: location_of(&uri),
@@ -52,7 +75,7 @@ fn bucket(config: &Config) -> Option<(Arc<SharedBucket>, Arc<DiskCache>)> {
         entropy: Arc::new(SystemEntropy),
     };
     let cache = DiskCache::new(cache(config)?, Arc::new(SystemEntropy));
-    Some((SharedBucket::new(shared), cache))
+    Some((SharedBucket::with_recovery(shared, recovery), cache))
 }
 
 fn cache(config: &Config) -> Option<DiskCacheConfig> {

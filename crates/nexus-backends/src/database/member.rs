@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -28,7 +29,7 @@ use super::admin::Admin;
 use super::folders::Folders;
 use super::{not_in_database, position_file};
 use crate::access::Joined;
-use crate::bucket::with_bucket;
+use crate::bucket::with_recoverable_bucket;
 
 const ROOT: &str = "";
 /// The first byte of the rows in which a bucket indexes its blobs.
@@ -36,6 +37,8 @@ const BUCKET_TAG: u8 = 0xff;
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// A former leader that keeps its lease for longer than this is disconnected from the database.
 const EVICT_AFTER: Duration = Duration::from_millis(1500);
+/// How long a node that yields the root zone leaves its lease to the others.
+const YIELD_FOR: Duration = Duration::from_secs(3);
 
 /// A node that has joined the others on its database.
 struct OnDatabase {
@@ -43,6 +46,7 @@ struct OnDatabase {
     folders: Arc<Folders>,
     /// This node's latest lease of the root zone, which may have ended.
     root: Mutex<Option<ZoneLease>>,
+    yields_root: AtomicBool,
 }
 
 /// Returns `None` while a node without `cluster.address` has the database to itself.
@@ -57,10 +61,16 @@ pub(crate) async fn join(config: &Config, address: &str) -> Result<Option<Joined
         database: database.clone(),
         folders: Arc::new(Folders::new(config.data.clone())),
         root: Mutex::default(),
+        yields_root: false.into(),
     });
+    let asked = database.clone();
+    let has_zone = move |id: String| {
+        let database = asked.clone();
+        async move { database.has_zone(&id).await }.boxed()
+    };
     Ok(Some(Joined {
         is_first: cluster.lease_root().await?.is_some(),
-        backend: with_bucket(config, cluster.clone()),
+        backend: with_recoverable_bucket(config, cluster.clone(), Box::new(has_zone)),
         cluster,
         leave: Box::pin(async move { database.close().await }.map(Ok)),
     }))
@@ -119,6 +129,9 @@ impl Cluster for OnDatabase {
                 .leader()
                 .is_none_or(|leader| leader == self.id())
             {
+                if self.yields_root.load(Ordering::Relaxed) {
+                    sleep(YIELD_FOR).await;
+                }
                 match self.lease_root().await {
                     Ok(Some(lease)) => return Arc::new(Lease(lease)),
                     Ok(None) => {}
@@ -174,6 +187,14 @@ impl Replication for OnDatabase {
                 ..Member::default()
             })
             .collect()
+    }
+
+    async fn yield_root_to(&self, successors: &[NodeId]) {
+        let yields = !successors.is_empty();
+        self.yields_root.store(yields, Ordering::Relaxed);
+        if yields && self.leader() == Some(self.id()) {
+            self.hand_over().await;
+        }
     }
 
     fn condition(&self) -> Condition {

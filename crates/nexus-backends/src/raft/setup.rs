@@ -59,18 +59,25 @@ pub async fn init(
         return Err(Error::invalid(message).with("folder", config.data.display()));
     }
     let node = OpenNode::open(environment, None).await?;
-    let mut forgotten = String::new();
+    let mut notes = String::new();
     if restored {
         for zone in node.forget_absent_zones().await? {
-            forgotten += &format!(
+            notes += &format!(
                 "the zone {zone} is not in this backup and was removed from the list of zones\n"
             );
         }
     }
+    let async_zones = node.prepare_async_zones().await?;
+    for zone in &async_zones {
+        notes += &format!(
+            "the zone {} stays async, so a failover can lose its latest writes\n",
+            zone.name
+        );
+    }
     let key = node.keys().bootstrap().await?;
     node.close().await?;
     let mut disk = MemberDisk::open(config)?;
-    disk.is_founding = true;
+    (disk.is_founding, disk.async_zones) = (true, async_zones);
     let credentials = found(&disk, address, &SystemEntropy).await?;
     disk.close_all().await?;
     member::finish(&folder, &credentials.to_bytes())?;
@@ -85,7 +92,7 @@ pub async fn init(
         )
     });
     Ok(format!(
-        "node {} is the first member of a cluster\n{forgotten}{}start it, then run \
+        "node {} is the first member of a cluster\n{notes}{}start it, then run \
          `nexus-node cluster invite` to add another member\n",
         credentials.id(),
         key.unwrap_or_default()

@@ -27,7 +27,8 @@ data. The exit status is 8 if anything could not be backed up.
 Examples:
   nexus backup /mnt/backups --keep 7     Back up all zones to a local folder
   nexus backup s3://my-bucket/backups    Back up to a bucket, with the node's own credentials
-  nexus backup                           Back up the metadata of a node that uses a bucket
+  nexus backup                           Back up to the bucket that holds the node's contents
+  NEXUS_MASTER_KEY=file:master.key nexus backup '/mnt/sealed?client_encryption=true'
   nexus backup list /mnt/backups
   nexus backup check /mnt/backups        Restore into a scratch folder on the node, and verify
   nexus zones restore acme --from /mnt/backups --replace
@@ -111,7 +112,12 @@ impl Backup {
             app.exit = Exit::Corrupt;
         }
         if self.check {
-            self.place.check(app, Some(made.id)).await?;
+            let checked = self.place.check(app, Some(made.id)).await;
+            if made.problems.is_empty() && (checked.is_err() || app.exit == Exit::Corrupt) {
+                let why = format!("backup {} did not pass its check", made.id);
+                folder::record_failure(&app.client().await?, made.destination, why).await;
+            }
+            checked?;
         }
         match self.keep {
             Some(keep) if app.exit == Exit::Ok => self.place.prune(app, keep).await,
@@ -125,9 +131,8 @@ impl Backup {
 }
 
 impl Place {
-    fn folder(&self) -> Result<Option<Repository>> {
-        let path = folder::local_path(self.destination.as_deref())?;
-        Ok(path.map(Repository::in_folder))
+    async fn folder(&self) -> Result<Option<Repository>> {
+        folder::open(self.destination.as_deref(), false).await
     }
 
     /// Rejects a destination that may be a mistyped subcommand. Otherwise `nexus backup lst` would
@@ -147,7 +152,7 @@ impl Place {
         let (client, destination) = (app.client().await?, self.destination.clone());
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("backing up");
-        let made = match self.folder()? {
+        let made = match folder::open(destination.as_deref(), true).await? {
             Some(folder) => folder::back_up(&client, &folder, &bar).await,
             None => client.call(ask!(CreateBackup { destination })).await,
         };
@@ -157,7 +162,7 @@ impl Place {
 
     async fn list(&self, app: &mut App) -> Result<()> {
         let destination = self.destination.clone();
-        let all = match self.folder()? {
+        let all = match self.folder().await? {
             Some(folder) => folder.list().await?,
             None => {
                 let client = app.client().await?;
@@ -174,7 +179,7 @@ impl Place {
         let (client, destination) = (app.client().await?, self.destination.clone());
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("restoring and verifying");
-        let reports = match self.folder()? {
+        let reports = match self.folder().await? {
             Some(folder) => Box::pin(folder::check(&client, &folder, id)).await,
             None => client.call(ask!(CheckBackup { destination, id })).await,
         };
@@ -183,7 +188,7 @@ impl Place {
     }
 
     async fn prune(&self, app: &mut App, keep: u32) -> Result<()> {
-        let pruned = match self.folder()? {
+        let pruned = match self.folder().await? {
             Some(folder) => Box::pin(folder.prune(keep as usize)).await?,
             None => {
                 let (destination, keep) = (self.destination.clone(), Some(keep));
@@ -223,7 +228,7 @@ async fn status(app: &mut App) -> Result<()> {
             )],
         };
         let every = status.every_seconds;
-        lines.extend(every.map(|every| format!("the metadata is backed up every {every} s")));
+        lines.extend(every.map(|every| format!("a backup is made every {every} s")));
         let error = status.error.as_ref();
         lines.extend(error.map(|error| format!("the last attempt failed: {error}")));
         format::printable_lines(lines)

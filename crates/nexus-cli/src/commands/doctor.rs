@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use nexus_api::{
-    BackupInfo, GetBackupStatus, ListMounts, ListStores, ListZones, MountFilter, ROOT_ZONE, Rights,
-    ZoneBucket, ask,
+    BackupInfo, GetBackupStatus, ListMounts, ListZones, MountFilter, ROOT_ZONE, Rights, ZoneBucket,
+    ask,
 };
 use nexus_client::{Client, Error, Kind, Result, Timestamp};
 use serde::Serialize;
@@ -14,25 +14,27 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{self, printable_lines, shell_word};
 use crate::report::note;
-use crate::style::Style;
 use crate::{advice, zones};
 
+mod health;
 mod personal;
 mod settings;
 
 /// A backup that is older than this is reported as a risk.
 const BACKUP_AGE_MAX: Duration = Duration::from_secs(7 * 86_400);
+/// Each zone that does not answer costs seconds, so the others are skipped after this many.
+const FAILED_ZONES_MAX: usize = 3;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 This command is for administrators. It changes nothing, and exits with status 1 if it finds a risk.
 
-It looks for personal memories and trajectories that others can read, for history that is never
-deleted, for attached stores that cannot be reached, and for zones that an earlier release split off.
+It lists the problems that the zone reports, such as damage, broken credentials and unreachable stores.
+It also looks for personal memories and trajectories that others can read, for history that is never
+deleted, and for zones that an earlier release split off.
 
-With a key of the root zone it checks every zone, and also checks the node: its bucket,
-zones that are still in an old bucket, backups, TLS, the master key, and `cluster.required` on each
-node that NEXUS_URL lists.
+With a key of the root zone it checks every zone, and every member of a cluster: disks, the bucket,
+databases, other sites and backups. Settings are checked on each node that NEXUS_URL lists.
 
 Examples:
   nexus doctor
@@ -54,14 +56,28 @@ enum Check {
     Bucket,
     Backup,
     Settings,
+    Audit,
+    Cache,
+    Clock,
+    Cluster,
+    Credentials,
+    Data,
+    Database,
+    Disk,
+    Records,
+    Sites,
+    Node,
 }
 
-#[derive(Serialize)]
+#[derive(PartialEq, Serialize)]
 struct Risk {
     check: Check,
     problem: String,
     /// A shell command, or a line for the node's configuration file.
     fix: String,
+    /// The zone that has reported the problem.
+    #[serde(skip)]
+    zone: Option<String>,
 }
 
 /// A zone that is being checked.
@@ -78,6 +94,7 @@ impl Check {
             check: self,
             problem: problem.into(),
             fix: fix.into(),
+            zone: None,
         }
     }
 }
@@ -85,55 +102,12 @@ impl Check {
 impl Doctor {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let me = client.whoami().await?;
-        if me.rights != Rights::Admin || me.prefix.is_some() {
-            return Err(Error::denied(
-                "`nexus doctor` checks the whole zone; use an admin key that is not \
-                 limited to a prefix",
-            ));
-        }
-        let wants = |check| !self.skip.contains(&check);
-        let mut zones = vec![me.zone.clone()];
-        if me.zone == ROOT_ZONE {
-            let others = client.call(ListZones::default()).await?.into_iter();
-            zones.extend(
-                others
-                    .map(|zone| zone.name)
-                    .filter(|name| name != ROOT_ZONE),
-            );
-        }
         let mut risks = Vec::new();
-        if me.zone == ROOT_ZONE && wants(Check::Bucket) {
-            let request = ask!(GetBackupStatus { check_bucket: true });
-            let status = client.call(request).await?;
-            if let Some(problem) = &status.bucket_problem {
-                risks.push(bucket_outage(problem));
-                // A zone cannot open without its bucket, and that error would hide this report.
-                note("the checks within zones are skipped until the bucket can be read");
-                zones.clear();
-            }
-            risks.extend(status.zones_in_old_buckets.iter().map(old_bucket));
-        }
-        for name in zones {
-            let zone = Zone::enter(app, name).await?;
-            if wants(Check::Personal) {
-                risks.extend(personal::risks(&zone).await?);
-            }
-            if wants(Check::Retention) {
-                risks.extend(retention(&zone).await?);
-            }
-            if me.zone == ROOT_ZONE && wants(Check::Splits) {
-                risks.extend(earlier_splits(&zone).await?);
-            }
-            if wants(Check::Stores) {
-                risks.extend(stores(&zone, app.out.style()).await?);
-            }
-        }
-        if me.zone == ROOT_ZONE && wants(Check::Backup) {
-            risks.extend(backup(&client, me.now.unwrap_or(app.now)).await?);
-        }
-        if me.zone == ROOT_ZONE && wants(Check::Settings) {
-            risks.extend(settings::risks(app).await?);
+        let examined = self.examine(app, &client, &mut risks).await;
+        risks.retain(|risk| self.wants(risk.check));
+        // No option hides that the checks did not run.
+        if let Err(error) = examined {
+            risks.push(health::unanswered("The node cannot serve requests", error)?);
         }
         for risk in &risks {
             app.out.show_value(risk, |_| {
@@ -149,24 +123,120 @@ impl Doctor {
         let found = format::count(risks.len() as u64, "risk");
         app.out.line(&format!("{found} found"))
     }
+
+    fn wants(&self, check: Check) -> bool {
+        !self.skip.contains(&check)
+    }
+
+    /// Adds to `risks`, so that a failure loses none of those that were found before it.
+    async fn examine(&self, app: &mut App, client: &Client, risks: &mut Vec<Risk>) -> Result<()> {
+        let me = client.whoami().await?;
+        if me.rights != Rights::Admin || me.prefix.is_some() {
+            return Err(Error::denied(
+                "`nexus doctor` checks the whole zone; use an admin key that is not \
+                 limited to a prefix",
+            ));
+        }
+        risks.extend(health::risks(client).await?);
+        if me.zone != ROOT_ZONE {
+            risks.extend(self.examine_zone(&Zone::enter(app, me.zone).await?).await?);
+            return Ok(());
+        }
+        if self.wants(Check::Bucket) && risks.iter().any(|it| it.check == Check::Bucket) {
+            note("the checks within zones are skipped until the bucket can be read");
+        } else {
+            if self.wants(Check::Bucket) {
+                let status = client
+                    .call(ask!(GetBackupStatus { check_bucket: true }))
+                    .await?;
+                risks.extend(status.zones_in_old_buckets.iter().map(old_bucket));
+            }
+            self.examine_all_zones(app, client, risks).await?;
+        }
+        if self.wants(Check::Backup) {
+            risks.extend(backup(client, me.now.unwrap_or(app.now)).await?);
+        }
+        if self.wants(Check::Settings) {
+            risks.extend(settings::risks(app).await?);
+        }
+        Ok(())
+    }
+
+    async fn examine_all_zones(
+        &self,
+        app: &App,
+        client: &Client,
+        risks: &mut Vec<Risk>,
+    ) -> Result<()> {
+        let listed = client.call(ListZones::default()).await?.into_iter();
+        let others = listed
+            .map(|zone| zone.name)
+            .filter(|name| name != ROOT_ZONE);
+        let mut failures = 0;
+        for name in [ROOT_ZONE.to_owned()].into_iter().chain(others) {
+            if failures == FAILED_ZONES_MAX {
+                note("the remaining zones are skipped, because several do not answer");
+                break;
+            }
+            let zone = Zone::enter(app, name).await?;
+            let examining = async {
+                // The node's list lacks the zones that were closed, and has tested none but the root zone.
+                if zone.name != ROOT_ZONE {
+                    let own = health::risks(&zone.client).await?;
+                    risks.retain(|it| it.zone.as_ref() != Some(&zone.name) && !own.contains(it));
+                    risks.extend(own);
+                }
+                risks.extend(self.examine_zone(&zone).await?);
+                if self.wants(Check::Splits) {
+                    risks.extend(earlier_splits(&zone).await?);
+                }
+                Ok::<_, Error>(())
+            };
+            if let Err(error) = examining.await {
+                risks.push(health::unanswered(
+                    &format!("The zone {} cannot be checked", zone.name),
+                    error,
+                )?);
+                failures += 1;
+            }
+        }
+        Ok(())
+    }
+
+    async fn examine_zone(&self, zone: &Zone) -> Result<Vec<Risk>> {
+        let mut risks = Vec::new();
+        if self.wants(Check::Personal) {
+            risks.extend(personal::risks(zone).await?);
+        }
+        if self.wants(Check::Retention) {
+            risks.extend(retention(zone).await?);
+        }
+        Ok(risks)
+    }
 }
 
 impl Zone {
     async fn enter(app: &App, name: String) -> Result<Self> {
         let node = zones::of_node(app.url());
-        let (url, nexus) = match name.as_str() {
-            ROOT_ZONE => (node.to_owned(), advice::on_node()),
-            name => (
-                format!("{node}/zone:{name}"),
-                format!("{} --zone {}", advice::on_node(), shell_word(name)),
-            ),
+        let url = match name.as_str() {
+            ROOT_ZONE => node.to_owned(),
+            name => format!("{node}/zone:{name}"),
         };
+        let nexus = command_in(&name);
         let client = app.client_at(&url).await?;
         Ok(Self {
             name,
             nexus,
             client,
         })
+    }
+}
+
+/// Returns the start of a command line for a zone.
+fn command_in(zone: &str) -> String {
+    match zone {
+        ROOT_ZONE => advice::on_node(),
+        name => format!("{} --zone {}", advice::on_node(), shell_word(name)),
     }
 }
 
@@ -181,23 +251,6 @@ async fn retention(zone: &Zone) -> Result<Option<Risk>> {
             format!("{} retention set '/**' --max-age 90d    # deletes older history; without --max-age it keeps all", zone.nexus),
         )
     }))
-}
-
-async fn stores(zone: &Zone, style: Style) -> Result<Vec<Risk>> {
-    let stores = match zone.client.call(ask!(ListStores { check: true })).await {
-        Err(error) if error.kind() == Kind::Unsupported => Vec::new(),
-        stores => stores?,
-    };
-    let risks = stores.into_iter().filter_map(|store| {
-        let (problem, since) = (store.problem?, style.time(store.problem_since?));
-        let place = format!("{} in the zone {}", store.path, zone.name);
-        let sync = format!("{} stores sync {}", zone.nexus, shell_word(&store.path));
-        Some(Check::Stores.risk(
-            format!("The store at {place} has been unreachable since {since}: {problem}"),
-            format!("{sync}    # after you have repaired its server or its credential"),
-        ))
-    });
-    Ok(risks.collect())
 }
 
 async fn earlier_splits(zone: &Zone) -> Result<Vec<Risk>> {
@@ -228,13 +281,6 @@ async fn earlier_splits(zone: &Zone) -> Result<Vec<Risk>> {
     Ok(risks.collect())
 }
 
-fn bucket_outage(problem: &str) -> Risk {
-    Check::Bucket.risk(
-        format!("The node cannot read its bucket: {problem}"),
-        "check the bucket's server and the node's credentials; `nexus-node config check` tests both",
-    )
-}
-
 fn old_bucket(ZoneBucket { zone, bucket }: &ZoneBucket) -> Risk {
     Check::Bucket.risk(
         format!(
@@ -253,19 +299,12 @@ async fn backup(client: &Client, now: Timestamp) -> Result<Option<Risk>> {
     let age = |last: &BackupInfo| {
         Duration::from_nanos(u64::try_from(now.0.saturating_sub(last.created.0)).unwrap_or(0))
     };
-    let problem = match (status.error, status.last) {
-        (Some(error), _) => format!("The last scheduled backup failed: {error}"),
-        (None, None) => "This node has never been backed up.".to_owned(),
-        (None, Some(last)) if age(&last) > BACKUP_AGE_MAX => {
-            format!(
-                "The last backup is {} days old.",
-                age(&last).as_secs() / 86_400
-            )
+    let problem = match status.last.as_ref().map(age) {
+        None => "This node has never been backed up.".to_owned(),
+        Some(age) if age > BACKUP_AGE_MAX => {
+            format!("The last backup is {} days old.", age.as_secs() / 86_400)
         }
-        (None, Some(last)) if !last.problems.is_empty() => {
-            format!("The last backup is incomplete: {}", last.problems[0])
-        }
-        (None, Some(_)) => return Ok(None),
+        Some(_) => return Ok(None),
     };
     let fix = match status.every_seconds {
         Some(_) => "backup",

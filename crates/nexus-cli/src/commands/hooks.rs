@@ -51,7 +51,7 @@ struct Add {
     name: String,
     /// The URL to call, or the name of a program
     target: String,
-    /// Call the hook before these actions: write, read, delete, mkdir, copy or rename
+    /// Call the hook before these actions: write, read, bulk-read, delete, mkdir, copy or rename
     #[arg(
         long,
         value_name = "ACTIONS",

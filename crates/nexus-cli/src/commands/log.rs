@@ -1,9 +1,9 @@
 //! `nexus log`: queries and prints the operation log.
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
-use futures::StreamExt;
-use nexus_api::convert;
-use nexus_client::{Change, ChangeKind, LogQuery, Record, Result, Timestamp};
+use futures::{StreamExt, TryStreamExt};
+use nexus_api::{DescribeAccessChange, ask, convert};
+use nexus_client::{Change, ChangeKind, Client, Kind, LogQuery, Record, Result, Timestamp};
 
 use crate::app::App;
 use crate::format;
@@ -19,6 +19,7 @@ pub(super) const PAGE: u32 = 500;
 Examples:
   nexus log                              Show the newest 50 operations
   nexus log /docs --kind file_delete
+  nexus log --operation relations        Show who changed which role; `users` shows accounts
   nexus log --actor agent:crawler --since r100 --all
   nexus log --session task-17 --since '2h ago'
   nexus --json log --all > log.jsonl")]
@@ -75,9 +76,22 @@ impl Log {
         let client = app.client().await?;
         let most = if self.all { usize::MAX } else { self.limit };
         let query = self.query(most, app.now)?;
-        app.out
-            .show_stream(client.log_all(query).take(most), text)
-            .await?;
+        let mut records = client.log_all(query).take(most);
+        while let Some(mut record) = records.try_next().await? {
+            let mut lines = Vec::new();
+            if !app.out.is_json()
+                && let Some(sentences) = sentences(&client, &record).await?
+            {
+                record.service_rows.clear();
+                lines.extend(
+                    sentences
+                        .iter()
+                        .map(|it| format!("\n  {}", format::printable(it))),
+                );
+            }
+            app.out
+                .show_value(&record, |style| text(&record, style) + &lines.concat())?;
+        }
         Ok(())
     }
 
@@ -98,6 +112,18 @@ impl Log {
             cursor: None,
             ..self.{actor, key_id, program, session, operation}
         }))
+    }
+}
+
+/// Describes a change of roles or users, unless the node is too old or has pruned the details.
+async fn sentences(client: &Client, record: &Record) -> Result<Option<Vec<String>>> {
+    if !matches!(record.operation.as_deref(), Some("relations" | "users")) {
+        return Ok(None);
+    }
+    let revision = record.revision;
+    match client.call(ask!(DescribeAccessChange { revision })).await {
+        Err(error) if matches!(error.kind(), Kind::Unsupported | Kind::NotFound) => Ok(None),
+        described => Ok(Some(described?.sentences)),
     }
 }
 

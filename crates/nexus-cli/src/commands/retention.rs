@@ -206,7 +206,7 @@ fn rules_text(keep: Thinning) -> String {
 }
 
 /// Formats a duration in the largest unit that divides it exactly.
-fn age_text(age: Duration) -> String {
+pub(super) fn age_text(age: Duration) -> String {
     let seconds = age.as_secs();
     for (unit, name) in [(86_400, "d"), (3_600, "h"), (60, "m")] {
         if seconds >= unit && seconds.is_multiple_of(unit) {

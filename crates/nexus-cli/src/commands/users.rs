@@ -10,6 +10,8 @@ use super::keys::show_secret;
 use crate::app::App;
 use crate::password;
 
+mod offboard;
+
 #[derive(Args, Debug)]
 #[command(after_help = "\
 An account lets a person log in. Its rights also limit all of that person's keys, agents and links.
@@ -18,7 +20,8 @@ Examples:
   nexus users add ann --email ann@example.org
   nexus users password ann
   nexus users set ann --rights read-only
-  nexus users disable ann")]
+  nexus users disable ann
+  nexus users offboard ann --to bob --dry-run")]
 pub struct Users {
     #[command(subcommand)]
     action: Action,
@@ -49,10 +52,12 @@ enum Action {
         /// The user [default: you]
         name: Option<String>,
     },
-    /// Disable an account, including its keys, agents and links
+    /// Disable a user, including their keys, agents, links and shares with other nodes
     Disable(Named),
     /// Enable an account that was disabled or deleted
     Enable(Named),
+    /// End all access of a person who leaves, in every zone, and hand over what they owned
+    Offboard(offboard::Offboard),
     /// Delete an account and revoke its keys; its files remain, and its name cannot be reused
     #[command(aliases = ["rm", "remove"])]
     Delete(Named),
@@ -116,6 +121,7 @@ impl Users {
                     ask!(UpdateUser { scim_name, ..account.{name, email, subject, rights} });
                 vec![client.call(request).await?]
             }
+            Action::Offboard(offboard) => return offboard.run(app).await,
             Action::Password { name } => vec![set_password(&client, name).await?],
             Action::Disable(Named { name }) => vec![keep_out(name, true).await?],
             Action::Enable(Named { name }) => vec![keep_out(name, false).await?],

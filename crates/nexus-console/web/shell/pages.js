@@ -98,6 +98,12 @@ export const PAGES = [
     view: lazy(async () => (await import("../operations/usage.js")).UsagePage),
   },
   {
+    id: "health",
+    menu: ["Health", "CircleAlert"],
+    administers: "zone",
+    view: lazy(async () => (await import("../operations/health.js")).HealthPage),
+  },
+  {
     id: "cluster",
     menu: ["Cluster", "Server"],
     administers: "node",

@@ -18,6 +18,8 @@ pub enum ExportArchive {
     Whole {
         /// Include the zone's settings, among them the hashes of its keys.
         secrets: bool,
+        /// The cut whose state to export, instead of the current state.
+        cut: Option<String>,
     },
     /// Resumes an interrupted export, and sends only the named blobs.
     Rest(Progress, BoxStream<'static, Result<Vec<BlobName>>>),

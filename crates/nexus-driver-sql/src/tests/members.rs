@@ -183,11 +183,11 @@ async fn members_and_an_exclusive_node_take_turns_on_the_same_data() {
     drop(alone);
     let member = cluster.join_through(&url).await;
     assert!(ZoneDatabase::take(&url).await.unwrap().is_none());
-    write(&lease(&member, "z").await.stores().0, [put("a", "2")]).await;
+    let last = write(&lease(&member, "z").await.stores().0, [put("a", "2")]).await;
     member.close().await;
     let alone = ZoneDatabase::take(&url).await.unwrap().unwrap();
     let rows = alone.zone("z").await.unwrap().0;
-    assert_eq!(write(&rows, [put("a", "3")]).await, Revision(3));
+    assert_eq!(write(&rows, [put("a", "3")]).await, Revision(last.0 + 1));
 }
 
 #[tokio::test]

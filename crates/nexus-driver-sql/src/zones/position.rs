@@ -18,6 +18,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::Instant;
 
 use super::error::failed;
+use super::rollback::Evidence;
 
 const HEADER: &str = "nexus database position, format 1\n";
 const FILE_BYTES_MAX: u64 = 512;
@@ -148,6 +149,13 @@ impl PositionFile {
 
     pub(super) fn is_empty(&self) -> bool {
         self.writes == 0
+    }
+
+    pub(super) fn evidence(&self) -> Evidence {
+        match self.is_empty() {
+            true => Evidence::None,
+            false => Evidence::Position,
+        }
     }
 
     fn loss(&self, kept: i64) -> Error {

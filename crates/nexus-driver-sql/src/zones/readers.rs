@@ -5,6 +5,7 @@
 //! but healthy reads exceed that limit. It also pings a returned connection without a timeout, so a
 //! dead connection keeps its slot.
 
+use std::sync::Weak;
 use std::time::Duration;
 
 use futures::TryStreamExt;
@@ -33,6 +34,9 @@ const SETTINGS: Settings = &[
 
 pub(super) type Read<'q, T> = QueryAs<'q, Postgres, T, PgArguments>;
 
+/// The connection of a read-only transaction, or `None` once a read has failed.
+pub(super) type Transaction = tokio::sync::Mutex<Option<PgConnection>>;
+
 pub(super) struct Readers {
     address: PgConnectOptions,
     /// The identity of the server on which this node holds the lock.
@@ -40,6 +44,8 @@ pub(super) struct Readers {
     places: Semaphore,
     /// The idle connections with the time of their last use, most recent last.
     idle: Mutex<Vec<(PgConnection, Instant)>>,
+    /// The transaction of the latest snapshot.
+    pub latest: tokio::sync::Mutex<Weak<Transaction>>,
 }
 
 impl Readers {
@@ -49,6 +55,7 @@ impl Readers {
             server,
             places: Semaphore::new(connections_max),
             idle: Mutex::default(),
+            latest: tokio::sync::Mutex::default(),
         }
     }
 

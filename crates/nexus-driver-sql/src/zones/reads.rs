@@ -1,15 +1,17 @@
 //! Scans and snapshots of a zone's rows. Each page is read by one statement, so it reflects one
 //! consistent state.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use nexus_kernel::{
     Entry, Limits, MetastoreSnapshot, Page, Result, Revision, Scan, ScanDirection, Value,
 };
-use sqlx::{PgConnection, query_as};
+use sqlx::query_as;
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 
 use super::error::{not_responding, other_tables};
-use super::readers::{Read, Readers, fetch};
+use super::readers::{Read, Readers, Transaction, fetch};
 
 /// Builds the scan query. It fetches one extra row to show whether the range continues. Rows beyond
 /// the byte limit are returned without their values.
@@ -81,10 +83,10 @@ pub(super) fn page(found: Vec<Found>, scan: &Scan) -> Page {
     }
 }
 
-/// A read-only transaction on a dedicated connection, which is closed when the snapshot is dropped.
+/// A read-only transaction on a dedicated connection. Snapshots share it if their zones have not
+/// changed since it began, so the cut of a backup needs one connection for all its zones.
 pub(super) struct Snapshot {
-    /// `None` once a read has failed.
-    session: Mutex<Option<PgConnection>>,
+    session: Arc<Transaction>,
     zone: i32,
     revision: Revision,
     _place: OwnedSemaphorePermit,
@@ -97,17 +99,36 @@ impl Snapshot {
         place: OwnedSemaphorePermit,
     ) -> Result<Self> {
         const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
+        // Unlike the revision, `xmin` also changes with the steps of a restore.
+        const STATE: &str = "SELECT revision, xmin::text FROM nexus_store_zones WHERE zone = $1";
+        let snapshot = |session, mut found: Vec<(i64, String)>| {
+            let revision = revision(found.pop().ok_or_else(other_tables)?.0);
+            Ok(Self {
+                session,
+                zone,
+                revision,
+                _place: place,
+            })
+        };
+        let current: Vec<(i64, String)> = readers.fetch(query_as(STATE).bind(zone)).await?;
+        let mut latest = readers.latest.lock().await;
+        if let Some(shared) = latest.upgrade() {
+            let found = match shared.lock().await.as_mut() {
+                Some(session) => fetch::<(i64, String)>(session, query_as(STATE).bind(zone))
+                    .await
+                    .ok(),
+                None => None,
+            };
+            if found.as_ref() == Some(&current) {
+                return snapshot(shared, current);
+            }
+        }
         let mut session = readers.connect().await?;
         fetch::<()>(&mut session, query_as(BEGIN)).await?;
-        let newest = query_as("SELECT revision FROM nexus_store_zones WHERE zone = $1").bind(zone);
-        let mut found = fetch(&mut session, newest).await?;
-        let (newest,) = found.pop().ok_or_else(other_tables)?;
-        Ok(Self {
-            revision: revision(newest),
-            session: Mutex::new(Some(session)),
-            zone,
-            _place: place,
-        })
+        let found = fetch(&mut session, query_as(STATE).bind(zone)).await?;
+        let session = Arc::new(Mutex::new(Some(session)));
+        *latest = Arc::downgrade(&session);
+        snapshot(session, found)
     }
 }
 

@@ -140,6 +140,7 @@ impl ObjectStore for Layer {
     async fn copy(&self, from: &ObjectKey, to: &ObjectKey, how: PutOptions) -> Result<PutOutcome>;
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
     async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
+    async fn purge(&self, key: &ObjectKey) -> Result<()>;
     async fn list(
         &self,
         prefix: &str,

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::Zone;
 use super::objects::PAGE;
+use super::recovery::Purge;
 
 const MOVES_AT_A_TIME: usize = 8;
 /// The interval at which a new metastore is checked for its zone.
@@ -59,7 +60,7 @@ async fn run(zone: Arc<Zone>) {
                 tracing::warn!(%error, "cannot claim, fill or sweep the bucket; retrying");
                 PAUSE_AFTER_FAILURE
             },
-            |()| PAUSE,
+            |()| zone.bucket.window().unwrap_or(PAUSE).min(PAUSE),
         );
         sleep(pause).await;
     }
@@ -70,6 +71,7 @@ async fn maintain(zone: &Arc<Zone>) -> Result<()> {
         zone.epoch().await?;
     }
     move_all(zone).await?;
+    zone.purge(Purge::Expired).await?;
     zone.sweep_if_due().await
 }
 

@@ -177,7 +177,11 @@ impl Zone {
     /// Checks the prefix's mark, and writes it if the zone has not used the prefix yet.
     async fn claim(&self, binding: &Binding) -> Result<()> {
         let own = format!("{MARK_PREFIX}{}", binding.id);
-        if binding.epoch == 0 && !self.has_mark(Some(&own)).await? {
+        if binding.epoch == 0 && self.may_have_lost_binding() {
+            self.objects
+                .put(MARK, own.clone().into(), PutMode::Overwrite)
+                .await?;
+        } else if binding.epoch == 0 && !self.has_mark(Some(&own)).await? {
             self.objects
                 .put(MARK, own.clone().into(), PutMode::IfAbsent)
                 .await?;
@@ -186,6 +190,12 @@ impl Zone {
             .await?
             .then_some(())
             .ok_or_else(emptied)
+    }
+
+    /// Returns whether the zone may have been restored to a time before its first upload. The root
+    /// zone's mark shows that the prefix is this database's.
+    pub(super) fn may_have_lost_binding(&self) -> bool {
+        self.bucket.recovery.is_some() && self.bucket.config.adopt && !self.objects.is_root()
     }
 
     /// Returns whether the prefix has the mark `own`. Fails if the prefix has another owner.

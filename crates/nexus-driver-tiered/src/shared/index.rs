@@ -24,8 +24,10 @@ pub(super) const COMMITS: &[u8] = b"\xffbucket/commits";
 pub(super) const SWEEP: &[u8] = b"\xffbucket/sweep";
 /// Followed by the key of a blob. The value is an [`Indexed`].
 const BLOBS: &[u8] = b"\xffbucket/k/";
-/// Followed by the name of a live object. The value is empty.
+/// Followed by the name of a live or retired object. The value is empty.
 const OBJECTS: &[u8] = b"\xffbucket/o/";
+/// Followed by the key of a blob, a space and the name of a retired object that held it.
+pub(super) const RETIRED: &[u8] = b"\xffbucket/r/";
 
 /// Ties a zone to its prefix and to its current writer.
 #[derive(Default, Serialize, Deserialize)]
@@ -128,6 +130,12 @@ pub(super) fn blob_row(key: &str) -> Bytes {
 
 pub(super) fn object_row(name: &str) -> Bytes {
     [OBJECTS, name.as_bytes()].concat().into()
+}
+
+pub(super) fn retired_row(key: &ObjectKey, name: &str) -> Bytes {
+    [RETIRED, format!("{key} {name}").as_bytes()]
+        .concat()
+        .into()
 }
 
 /// Deletes a row that never exists, which lets a commit use the space that a full disk reserves.

@@ -19,6 +19,8 @@ pub(super) const BLOBS: &str = "blobs/";
 pub(super) const WRITERS: &str = "writers/";
 /// The folder, in the root zone, of the empty objects that name recently destroyed zones.
 pub(super) const DESTROYED: &str = "destroyed/";
+/// The same for destroyed zones whose objects are still kept.
+pub(super) const RETIRED_ZONES: &str = "retired/";
 
 pub(super) const PAGE: usize = 1_000;
 const DELETES_AT_A_TIME: usize = 16;
@@ -55,6 +57,13 @@ impl Objects {
 
     pub(super) fn is_root(&self) -> bool {
         self.folder.is_empty()
+    }
+
+    /// Returns whether another zone had this one's name. An id has the form `NAME-RANDOM`.
+    pub(super) fn is_namesake_of(&self, id: &str) -> bool {
+        let own = self.folder.trim_start_matches("zones/");
+        let [own, other] = [own, id].map(|id| id.rsplit_once('-').map(|(name, _)| name));
+        own == other
     }
 
     pub(super) fn location(&self) -> String {

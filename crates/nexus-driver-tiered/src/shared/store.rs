@@ -15,6 +15,7 @@ use nexus_service_api::helpers::{none_if, read_body};
 use super::epoch::Epoch;
 use super::index::{self, Indexed, blob_row, object_row, use_reserve};
 use super::objects::blobs_at;
+use super::recovery::Purge;
 use super::{Zone, count};
 use crate::error::{missing, moved_wrong};
 use crate::moving::merge_pages;
@@ -93,11 +94,7 @@ impl Zone {
             index::put(blob_row(key.as_str()), &new),
             Op::Put(object_row(&new.object), Bytes::new()),
         ];
-        ops.extend(
-            previous
-                .as_ref()
-                .map(|was| Op::Delete(object_row(&was.object))),
-        );
+        ops.extend(previous.as_ref().map(|was| self.release(key, was)));
         epoch.pending.lock().insert(new.object.clone());
         let stored = async {
             self.objects
@@ -135,18 +132,22 @@ impl Zone {
             return Ok(was_in_old);
         };
         self.check_writer(&epoch).await?;
-        let rows = [blob_row(key.as_str()), object_row(&indexed.object)];
-        self.commit(&epoch, Vec::new(), rows.map(Op::Delete).into())
-            .await?;
+        let ops = vec![
+            Op::Delete(blob_row(key.as_str())),
+            self.release(key, &indexed),
+        ];
+        self.commit(&epoch, Vec::new(), ops).await?;
         self.discard(&indexed).await;
         Ok(true)
     }
 }
 
 impl Zone {
-    /// Deletes an object whose removal from the index is committed.
+    /// Deletes an object whose release is committed, unless the recovery window keeps it.
     async fn discard(&self, dead: &Indexed) {
-        if let Err(error) = self.objects.delete(&dead.object).await {
+        if self.bucket.window().is_none()
+            && let Err(error) = self.objects.delete(&dead.object).await
+        {
             tracing::warn!(%error, "an unused object stays in the bucket until the next sweep");
         }
     }
@@ -278,7 +279,12 @@ impl ObjectStore for SharedStore {
         Ok(merge_pages(old, new, limit))
     }
 
+    async fn purge(&self, key: &ObjectKey) -> Result<()> {
+        self.0.purge(Purge::Blob(key)).await
+    }
+
     async fn scrub(&self) -> Result<Vec<String>> {
+        self.0.purge(Purge::All).await?;
         self.0.sweep(None).await?;
         let mut remains = self.0.old.scrub().await?;
         remains.extend(self.0.objects.store().await?.scrub().await?);

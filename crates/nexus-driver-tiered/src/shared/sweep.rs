@@ -103,7 +103,10 @@ impl Zone {
                 return Ok(());
             }
             for name in names {
-                empty(&Objects::of(&self.bucket, &name[DESTROYED.len()..])).await?;
+                let id = &name[DESTROYED.len()..];
+                if !self.is_restored(id).await? {
+                    empty(&Objects::of(&self.bucket, id)).await?;
+                }
                 let note = self.objects.head(&name).await?;
                 if note.is_some_and(|note| self.is_long_ago(note.modified.0)) {
                     self.objects.delete(&name).await?;

@@ -61,6 +61,7 @@ impl Site {
         let mut kinds = self.node.inheritable_rules();
         kinds.push(Arc::new(super::placement::PlacementRules));
         kinds.push(Arc::new(super::quotas::QuotaRules));
+        kinds.push(Arc::new(super::read_audit::ReadAuditRules));
         kinds.push(Arc::new(super::retention::RetentionRules));
         kinds
     }

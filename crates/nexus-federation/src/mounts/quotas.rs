@@ -182,6 +182,14 @@ impl Site {
         taken
     }
 
+    /// Brings a subzone and its account back in step, after either has been restored.
+    pub(crate) async fn renew_account(&self, mount: Arc<MountRecord>) -> Result<()> {
+        let _alone = self.state.accounts.changing.lock().await;
+        let taken = self.take_back(mount).await;
+        self.state.count_allowances();
+        taken
+    }
+
     /// Lowers the allowance of a subzone to what it holds. The caller holds the lock, and counts anew.
     async fn take_back(&self, mount: Arc<MountRecord>) -> Result<()> {
         let (state, name) = (&self.state, &mount.reference);

@@ -30,6 +30,8 @@ pub(crate) enum Held {
         name: String,
         record: PeerRecord,
         reference: String,
+        #[serde(default)]
+        incarnation: String,
     },
 }
 
@@ -178,7 +180,7 @@ impl Site {
         Ok(report)
     }
 
-    async fn all_zones(&self) -> Result<Vec<String>> {
+    pub(crate) async fn all_zones(&self) -> Result<Vec<String>> {
         let mut names: Vec<String> = self.call_root(RootCall::ZoneNames).await?;
         names.insert(0, ROOT_ZONE.to_owned());
         Ok(names)
@@ -189,6 +191,7 @@ impl Site {
         if also_mounts {
             self.reconcile_mounts(&mut report).await;
             self.reconcile_peers(&mut report).await;
+            report.problems.extend(self.broken_mounts(None).await);
         }
         self.reconcile_references(&mut report).await;
         let is_unreferenced = self.state.references.all().is_empty();
@@ -245,12 +248,20 @@ impl Site {
             let holder = reference.holder.as_deref().unwrap_or("an invitation");
             return Err(still_mounted(&self.state.name, holder));
         }
+        self.record_all_departures().await?;
         self.resolve_participants().await?;
         let mounts = self.state.mounts.all();
-        Ok(mounts.values().filter_map(|it| self.held_by(it)).collect())
+        let incarnation = match self.state.is_copy || self.state.peers.all().is_empty() {
+            true => String::new(),
+            false => self.stated_incarnation().await?,
+        };
+        Ok(mounts
+            .values()
+            .filter_map(|it| self.held_by(it, &incarnation))
+            .collect())
     }
 
-    fn held_by(&self, mount: &MountRecord) -> Option<Held> {
+    fn held_by(&self, mount: &MountRecord, incarnation: &str) -> Option<Held> {
         let reference = mount.reference.clone();
         match mount.target.clone() {
             Target::Zone(name) => Some(Held::InZone { name, reference }),
@@ -263,6 +274,7 @@ impl Site {
                     name,
                     record,
                     reference,
+                    incarnation: incarnation.to_owned(),
                 })
             }
             Target::Here => None,
@@ -354,7 +366,12 @@ impl Site {
                     name,
                     record,
                     reference,
-                } => self.former_peer(name, record).release(&reference).await,
+                    incarnation,
+                } => {
+                    self.former_peer(name, record, incarnation)
+                        .release(&reference)
+                        .await
+                }
             };
             if let Err(error) = released {
                 warn_unreleased(zone, &error);

@@ -11,14 +11,15 @@ use futures::TryStreamExt;
 use nexus_api::run_forks::{SUBFORK, subfork_path};
 use nexus_api::{Merge, Right, ask};
 use nexus_dispatch::crossing::promptly;
-use nexus_fs::{At, Authors, Ino, ListOptions, LogQuery, MountedFiles};
-use nexus_kernel::{Error, Result};
+use nexus_fs::{At, Authors, Ino, ListOptions, LogQuery, MountedFiles, ProgressEdits};
+use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use nexus_service_api::guest::mount_ended;
 
 use crate::mounts::mapping::rebase;
 use crate::mounts::names;
+use crate::mounts::rules::Inheritance;
 use crate::mounts::space::{Point, Space};
 use crate::records::Reference;
 use crate::site::{Site, WeakSite};
@@ -152,7 +153,7 @@ impl Site {
             RemovalCall::IsEmpty if !self.has_only_subforks().await? => Ok(false),
             RemovalCall::IsEmpty => {
                 // A change that the second look misses sees the count.
-                self.state.inheritance.found_empty.fetch_add(1, SeqCst);
+                self.count_found_empty().await?;
                 self.has_only_subforks().await
             }
             RemovalCall::Permit(who, claim) => {
@@ -165,6 +166,20 @@ impl Site {
                     .await
             }
         }
+    }
+
+    async fn count_found_empty(&self) -> Result<()> {
+        let (count, journal) = (
+            &self.state.inheritance.found_empty,
+            self.state.zone.journal(),
+        );
+        if count.load(SeqCst) == 0 {
+            let mut edits = ProgressEdits::default();
+            edits.put(Inheritance::FOUND_EMPTY, "true".into());
+            journal.commit(edits, Durability::Sync).await?;
+        }
+        count.fetch_add(1, SeqCst);
+        Ok(())
     }
 
     async fn has_removed(&self, reference: &str, unmounts: bool) -> Result<bool> {

@@ -21,6 +21,7 @@ use crate::mounts::mapping::split_resource;
 use crate::mounts::space::{Point, Space};
 use crate::transport::claim;
 
+mod audit;
 mod buckets;
 mod comparing;
 mod copying;

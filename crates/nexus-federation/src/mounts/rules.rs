@@ -118,13 +118,17 @@ pub(crate) struct Inheritance {
 }
 
 impl Inheritance {
-    pub(crate) async fn open(settings: &dyn Settings) -> Result<Self> {
+    /// The journal entry that makes `found_empty` outlast a change of leader.
+    pub(crate) const FOUND_EMPTY: &str = "split/found-empty";
+
+    pub(crate) async fn open(zone: &nexus_fs::Zone, settings: &dyn Settings) -> Result<Self> {
+        let found_empty = zone.journal().get(Self::FOUND_EMPTY).await?.is_some();
         Ok(Self {
             row: Register::open(settings).await?,
             receiving: tokio::sync::Mutex::default(),
             reported: tokio::sync::Mutex::default(),
             changes: AtomicU64::new(0),
-            found_empty: AtomicU64::new(0),
+            found_empty: AtomicU64::new(found_empty.into()),
             survived: AtomicU64::new(0),
         })
     }

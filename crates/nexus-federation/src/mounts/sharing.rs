@@ -57,6 +57,7 @@ impl Site {
     }
 
     pub(crate) fn address(&self, request: &ShareZone) -> Result<Address> {
+        self.state.check_not_copy()?;
         let url = request
             .url
             .clone()
@@ -135,7 +136,7 @@ impl Site {
 
     /// Removes a reference, and the role that its invitation granted unless another share has the
     /// same. The caller must hold the lock `sharing`.
-    async fn end_share(&self, who: &Context, id: &str) -> Result<()> {
+    pub(crate) async fn end_share(&self, who: &Context, id: &str) -> Result<()> {
         let granted = |reference: &Reference| match &reference.kind {
             ReferenceKind::Accepted { subject, role, .. } => {
                 Some((reference.directory, subject.clone(), *role))

@@ -6,8 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
+use nexus_api::path::is_within;
 use nexus_api::{At, NewSnapshot, Right, Snapshot, ZONE_MOUNT};
 use nexus_dispatch::crossing::promptly;
+use nexus_fs::across_zones::MAY_RESTART;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -23,14 +25,14 @@ use crate::records::Target;
 use crate::site::Site;
 use crate::transport::calls::{Call, encode, not_applied};
 use crate::transport::claim::Claim;
-use crate::transport::messages::{PartChange, SnapshotCall};
+use crate::transport::messages::{Covered, PartChange, SnapshotCall};
 use crate::transport::sent::{Proto, SentContext};
 
 /// The zones that a snapshot of a directory includes.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Coverage {
-    /// The included mount points of each zone. A zone that is mounted twice has one entry.
-    pub zones: BTreeMap<String, BTreeSet<u64>>,
+    /// A zone that is mounted twice has one entry.
+    pub zones: BTreeMap<String, Covered>,
     /// The other mount points that the caller can see.
     pub left_out: Vec<String>,
 }
@@ -44,18 +46,21 @@ impl Site {
         top: &str,
         cross_mounts: bool,
     ) -> Result<Coverage> {
-        let points = self.below(&Context::system(), top, &At::latest()).await?.1;
+        let (top, points) = self.below(&Context::system(), top, &At::latest()).await?;
         let mut calls = Vec::new();
         for point in &points {
             calls.push(self.cover_mount(who.clone(), point, cross_mounts));
         }
         let (found, mut whole) = (join_all(calls).await, Coverage::default());
-        whole.zones.insert(self.state.name.clone(), BTreeSet::new());
+        let own = whole.zones.entry(self.state.name.clone()).or_default();
+        own.directories.insert(top);
         for part in found {
             let part = part?;
             whole.left_out.extend(part.left_out);
-            for (zone, mounts) in part.zones {
-                whole.zones.entry(zone).or_default().extend(mounts);
+            for (zone, covered) in part.zones {
+                let known = whole.zones.entry(zone).or_default();
+                known.directories.extend(covered.directories);
+                known.mounts.extend(covered.mounts);
             }
         }
         Ok(whole)
@@ -109,6 +114,7 @@ impl Site {
                     .zones
                     .entry(self.state.name.clone())
                     .or_default()
+                    .mounts
                     .insert(point.mount.ino);
                 Ok(found)
             }
@@ -126,6 +132,23 @@ impl Site {
         }
     }
 
+    /// Returns the included mount points of this paused zone. Fails if a split, a move or an undo has added
+    /// a subzone since they were chosen.
+    async fn confirm_covered(&self, covered: Covered) -> Result<Vec<u64>> {
+        let mut others = self.state.subzones();
+        others.retain(|it| !covered.mounts.contains(&it.ino));
+        for other in others {
+            if let Some(path) = self.state.path_of(other.ino).await?
+                && covered.directories.iter().any(|top| is_within(&path, top))
+            {
+                let message = "no snapshot was created, because zones kept being split off or moved below \
+                     the directory; try again";
+                return Err(Error::conflict(message).with(MAY_RESTART, true));
+            }
+        }
+        Ok(Vec::from_iter(covered.mounts))
+    }
+
     /// Creates a snapshot and its parts at one cut. The snapshot comes first, so that deleting it
     /// removes whatever a crash has left.
     pub(crate) async fn snapshot_zones(
@@ -138,10 +161,11 @@ impl Site {
         let (state, cut) = (&self.state, self.state.random());
         let _busy = state.mark_busy();
         let zones: BTreeSet<String> = coverage.zones.keys().cloned().collect();
-        let mounts = Vec::from_iter(coverage.zones.remove(&state.name).unwrap_or_default());
+        let own = coverage.zones.remove(&state.name).unwrap_or_default();
         let creating = async {
             let busy = self.begin_cut(&cut, &zones).await?;
             let (_hold, files) = (state.cut.take(&cut)?, state.files(who));
+            let mounts = self.confirm_covered(own).await?;
             let created = files.create_snapshot_over(path, new, &mounts).await;
             created.map(|whole| (Snapshot::from(whole), busy))
         };
@@ -153,12 +177,12 @@ impl Site {
             }
         };
         let (mut urgent, mut others) = (Vec::new(), Vec::new());
-        for (zone, mounts) in &coverage.zones {
+        for (zone, covered) in &coverage.zones {
             let add = SnapshotCall::Add {
                 cut: cut.clone(),
                 whole: Proto(whole.clone()),
                 zone: state.name.clone(),
-                mounts: mounts.iter().copied().collect(),
+                covered: covered.clone(),
             };
             let calls = if busy.contains(zone) {
                 &mut urgent
@@ -272,9 +296,10 @@ impl Site {
                 cut,
                 whole,
                 zone,
-                mounts,
+                covered,
             } => {
                 let hold = state.cut.take(&cut)?;
+                let mounts = self.confirm_covered(covered).await?;
                 let actor = names::of_actor(&whole.0.actor, |id| names::abroad(&zone, id));
                 system
                     .add_snapshot_part(&whole.0, &zone, actor, mounts)

@@ -416,7 +416,12 @@ impl Place {
             .await?;
         let system = Context::system();
         let copy = target.state.files(&system);
-        state.files(&system).copy_quotas(&paused, &copy).await?;
+        let original = state.files(&system);
+        original.copy_quotas(&paused, &copy).await?;
+        let above = original
+            .read_audit_on(&chain)
+            .filter(|_| kind != SplitKind::Subzone);
+        original.copy_read_audits(&paused, &copy, above).await?;
         queues::copy(state, &path, &target.state).await?;
         workspaces::copy(state, &path, &target.state).await?;
         let copied_until = copy.revision().await?.0;

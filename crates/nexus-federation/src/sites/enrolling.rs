@@ -316,7 +316,7 @@ impl Roster {
             site: to_json(&site),
         };
         let reply = self.call_site(&client, AnyRequest::new(Raw(request))).await;
-        from_json(&reply.ok_or_else(|| is_down().outcome_unknown())??)
+        from_json(&reply.ok_or_else(|| is_down().outcome_unknown())??.body)
     }
 
     async fn finish_join(

@@ -12,6 +12,7 @@ use nexus_services::vault::StoredSecret;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 
+use crate::incarnations::Known;
 use crate::records::{Address, Reference};
 use crate::sites::mechanisms::SiteId;
 
@@ -38,6 +39,9 @@ pub(crate) struct Group {
     /// The id of the invitation with which this site is still joining.
     pub joining: Option<String>,
     pub change: Option<Change>,
+    /// Which node acts as each of the other sites.
+    #[serde(default)]
+    pub incarnations: BTreeMap<SiteId, Known>,
 }
 
 pub(crate) type Members = BTreeMap<SiteId, Member>;
@@ -96,16 +100,16 @@ impl Group {
         current.map(|(id, it)| (*id, it)).collect()
     }
 
-    pub(super) fn others(&self) -> Vec<SiteId> {
+    pub(crate) fn others(&self) -> Vec<SiteId> {
         let ids = self.current().into_iter().map(|(id, _)| id);
         ids.filter(|id| *id != self.own).collect()
     }
 
-    pub(super) fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         !self.others().is_empty()
     }
 
-    pub(super) fn has(&self, id: SiteId) -> bool {
+    pub(crate) fn has(&self, id: SiteId) -> bool {
         self.members.get(&id).is_some_and(|it| !it.is_removed)
     }
 
@@ -114,7 +118,7 @@ impl Group {
     }
 
     /// Returns the name of a site. Two sites that joined while apart may have chosen the same one.
-    pub(super) fn name(&self, id: SiteId) -> String {
+    pub(crate) fn name(&self, id: SiteId) -> String {
         let name = self.members.get(&id).map_or("unknown", |it| &it.name);
         match self
             .current()

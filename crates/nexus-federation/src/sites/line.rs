@@ -16,7 +16,8 @@ use tokio::time::timeout;
 
 use super::group::{Credential, REMOVED};
 use super::messages::{
-    CONTROL, Control, FETCH, Payload, RAFT, RELAY, RESPOND, SYNC, from_json, to_json, unreadable,
+    CONTROL, Control, FETCH, HEARTBEAT, Payload, RAFT, RELAY, RESPOND, SYNC, from_json, to_json,
+    unreadable,
 };
 use super::roster::Roster;
 use crate::records::Address;
@@ -24,6 +25,7 @@ use crate::site::{Located, Site};
 use crate::sites::mechanisms::{SITE_MESSAGE_BYTES_MAX, SiteId};
 use crate::transport::calls::Call;
 use crate::transport::foreign::Foreign;
+use crate::transport::twins::Identity;
 
 const SITE: Foreign = Foreign {
     kind: "site",
@@ -55,11 +57,15 @@ pub(super) async fn connect(address: &Address) -> Result<Client> {
 
 impl Roster {
     /// Returns `None` if the site stops answering probes, or takes too long.
-    pub(super) async fn call_site(&self, site: &Client, call: AnyRequest) -> Option<Result<Bytes>> {
+    pub(super) async fn call_site(
+        &self,
+        site: &Client,
+        call: AnyRequest,
+    ) -> Option<Result<SiteReply>> {
         let system = Caller::new(Context::system());
         let sending = SITE.send(site, &self.root.state.clock, &system, call);
         let reply = timeout(CALL_WITHIN, sending).await.ok()??;
-        Some(reply.map(|it| it.into_inner::<Raw<SiteReply>>().0.body))
+        Some(reply.map(|it| it.into_inner::<Raw<SiteReply>>().0))
     }
 
     #[compile_once]
@@ -86,6 +92,44 @@ impl Roster {
     /// Sends a message to a site that has an address.
     #[compile_once]
     pub(super) async fn dial(&self, to: SiteId, channel: u32, body: Bytes) -> Result<Bytes> {
+        let incarnation = self.root.stated_incarnation().await?;
+        let reply = self
+            .exchange(
+                to,
+                SiteMessage {
+                    channel,
+                    body,
+                    incarnation,
+                },
+            )
+            .await?;
+        // A twin of the site may have taken its address.
+        let checked = self
+            .root
+            .state
+            .check_incarnation(self.identity(to), &reply.incarnation)
+            .await;
+        checked.map(|()| reply.body).map_err(Error::outcome_unknown)
+    }
+
+    pub(super) fn identity(&self, id: SiteId) -> Identity {
+        Identity::Site {
+            zone: self.zone.clone(),
+            id,
+        }
+    }
+
+    #[compile_once]
+    pub(super) async fn heartbeat(&self, to: SiteId, incarnation: String) -> Result<()> {
+        let message = SiteMessage {
+            channel: HEARTBEAT,
+            body: Bytes::new(),
+            incarnation,
+        };
+        self.exchange(to, message).await.map(drop)
+    }
+
+    async fn exchange(&self, to: SiteId, message: SiteMessage) -> Result<SiteReply> {
         let (state, group) = (&self.root.state, self.group()?);
         let contact = state.sites.contact(&group, to);
         let open = contact.client.lock().clone();
@@ -102,7 +146,7 @@ impl Roster {
                     .clone()
             }
         };
-        let call = AnyRequest::new(Raw(SiteMessage { channel, body }));
+        let call = AnyRequest::new(Raw(message));
         self.call_site(&client, call).await.unwrap_or_else(|| {
             *contact.client.lock() = None;
             Err(is_down().outcome_unknown())
@@ -196,7 +240,7 @@ impl Site {
     /// # Errors
     ///
     /// `PermissionDenied` unless the caller is a current site, and the errors of the recipient.
-    pub async fn receive(&self, who: &Context, message: SiteMessage) -> Result<Bytes> {
+    pub async fn receive(&self, who: &Context, message: SiteMessage) -> Result<SiteReply> {
         let sender = who
             .principal
             .id
@@ -210,14 +254,26 @@ impl Site {
             _ => Ok(()),
         };
         check_member()?;
+        let checked = self
+            .state
+            .check_incarnation(roster.identity(from), &message.incarnation)
+            .await;
+        if checked.is_err() && message.channel == RESPOND {
+            roster.discard_response(from, message.body.clone())?;
+        }
+        checked?;
+        let incarnation = self.stated_incarnation().await?;
         let reply = match message.channel {
+            HEARTBEAT => Ok(Bytes::new()),
             FETCH => roster.hand_out(from).await,
             RESPOND => roster.take_response(from, message.body),
             RELAY => roster.relay(from, message.body).await,
-            CONTROL => return roster.deliver(from, CONTROL, message.body).await,
             channel => roster.deliver(from, channel, message.body).await,
         };
         // The sender may have been removed during a long poll.
-        check_member().map_err(Error::outcome_unknown).and(reply)
+        if message.channel != CONTROL {
+            check_member().map_err(Error::outcome_unknown)?;
+        }
+        reply.map(|body| SiteReply { body, incarnation })
     }
 }

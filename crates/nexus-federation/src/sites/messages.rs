@@ -11,13 +11,14 @@ use serde::{Deserialize, Serialize};
 use super::group::{Member, Members};
 use crate::sites::mechanisms::SiteId;
 
-/// The channels of the link between sites. The last three belong to the tunnel.
+/// The channels of the link between sites. Channels 3 to 5 belong to the tunnel.
 pub(super) const CONTROL: u32 = 0;
 pub(super) const RAFT: u32 = 1;
 pub(super) const SYNC: u32 = 2;
 pub(super) const FETCH: u32 = 3;
 pub(super) const RESPOND: u32 = 4;
 pub(super) const RELAY: u32 = 5;
+pub(super) const HEARTBEAT: u32 = 6;
 
 /// A call to the leader of a zone. It concerns that zone alone.
 #[derive(Serialize, Deserialize)]

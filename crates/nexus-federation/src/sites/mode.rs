@@ -127,7 +127,7 @@ impl Site {
         Ok(found)
     }
 
-    async fn set_mode(&self, mode: Consistency) -> Result<()> {
+    pub(crate) async fn set_mode(&self, mode: Consistency) -> Result<()> {
         let (mechanisms, is_async) = (self.node.mechanisms(), mode == Consistency::Async);
         if is_async && mechanisms.copies.is_none() && self.node.has_shared_stores() {
             return Err(Error::unsupported(

@@ -120,6 +120,7 @@ impl Roster {
         is_witness: bool,
     ) -> Result<Group> {
         let state = &self.root.state;
+        state.check_not_copy()?;
         let (own, secret) = (self.random(), state.new_peer_secret());
         let member = Member {
             name: name.unwrap_or_else(|| format!("site-{}", own % 10_000)),
@@ -137,12 +138,13 @@ impl Roster {
             is_voting: false,
             joining: None,
             change: None,
+            incarnations: BTreeMap::new(),
         };
         group.merge([(own, member)].into(), true).map(|()| group)
     }
 
     pub(super) fn random(&self) -> u64 {
-        u64::from_str_radix(&self.root.state.random()[16..], 16).map_or(1, |it| it.max(1))
+        self.root.state.random_number()
     }
 
     /// Stores a new group, and gives its link to the Raft mechanism.

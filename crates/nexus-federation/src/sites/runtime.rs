@@ -17,7 +17,7 @@ use super::group::Group;
 use crate::sites::mechanisms::SiteId;
 
 /// The setting that marks a zone as async. A Raft group has its own mark, which takes precedence.
-pub(super) const ASYNC: &str = "consistency/async";
+pub const ASYNC: &str = "consistency/async";
 
 #[derive(Default, nexus_macros::SendSync)]
 pub(crate) struct Sites {
@@ -66,7 +66,7 @@ impl Sites {
         Ok(sites)
     }
 
-    pub(super) fn group(&self, zone: &str) -> Option<Arc<Group>> {
+    pub(crate) fn group(&self, zone: &str) -> Option<Arc<Group>> {
         self.groups.as_ref()?.get(zone)
     }
 

@@ -1,6 +1,6 @@
 //! Assembles the status of a zone from its roster and its mechanism.
 
-use nexus_api::{Consistency, CopyStatus, ZoneStatus};
+use nexus_api::{Component, Consistency, CopyStatus, HealthProblem, ZoneStatus};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 
@@ -145,6 +145,13 @@ impl Roster {
                 .push(self.was_removed().message().to_owned());
         }
         for (id, member) in group.current() {
+            let name = format!("the site {}", group.name(id));
+            if let Some(twins) = self.root.state.twin_problem(&self.identity(id), &name) {
+                status.problems.push(format!(
+                    "{} To keep the older one, run `{}`.",
+                    twins.problem, twins.fix
+                ));
+            }
             if group.name(id) != member.name {
                 status.problems.push(format!(
                     "two sites joined as {}, so their users have the same roles; remove {}, and \
@@ -201,19 +208,36 @@ impl Federation {
     /// the root zone.
     #[must_use]
     pub fn site_counts(&self) -> (usize, usize) {
-        let (mut unreachable, mut changing) = (0, 0);
-        for group in self
-            .sites
-            .zones()
-            .iter()
-            .filter_map(|zone| self.sites.group(zone))
-        {
+        let zones = self.sites.zones();
+        let groups = zones.iter().filter_map(|zone| self.sites.group(zone));
+        (
+            self.unreachable_sites().len(),
+            groups.filter(|it| it.change.is_some()).count(),
+        )
+    }
+
+    /// Reports each site that does not answer, once for each shared zone. Call this on the root zone.
+    #[must_use]
+    pub fn unreachable_sites(&self) -> Vec<HealthProblem> {
+        let mut all = Vec::new();
+        for zone in self.sites.zones() {
+            let Some(group) = self.sites.group(&zone) else {
+                continue;
+            };
             for site in group.others() {
-                unreachable +=
-                    usize::from(self.sites.contact(&group, site).problem.lock().is_some());
+                let failure = self.sites.contact(&group, site).problem.lock().clone();
+                all.extend(failure.map(|why| {
+                    HealthProblem::new(
+                        Component::Sites,
+                        format!(
+                            "The site {} of the zone {zone} is unreachable: {why}",
+                            group.name(site)
+                        ),
+                        format!("check that site and the network; see `nexus zones status {zone}`"),
+                    )
+                }));
             }
-            changing += usize::from(group.change.is_some());
         }
-        (unreachable, changing)
+        all
     }
 }

@@ -131,6 +131,14 @@ impl Roster {
         Ok(Bytes::new())
     }
 
+    /// Fails a message that a node had fetched before it was refused, so that its sender can repeat it.
+    pub(super) fn discard_response(&self, site: SiteId, message: Bytes) -> Result<()> {
+        let ([ticket], _) = unframe(message)?;
+        let contact = self.root.state.sites.contact(&*self.group()?, site);
+        contact.parcels.lock().retain(|it| it.ticket != ticket);
+        Ok(())
+    }
+
     /// Fetches and serves this site's messages from another site, until the future is dropped.
     #[compile_once]
     pub(super) async fn keep_fetching(&self, site: SiteId) {

@@ -15,6 +15,7 @@ use super::messages::{CONTROL, Control, from_json, to_json};
 use super::roster::Roster;
 use crate::site::Site;
 use crate::sites::mechanisms::SiteId;
+use crate::transport::twins::HEARTBEAT_EVERY;
 
 const GOSSIP_EVERY: Duration = Duration::from_secs(5);
 const RETRY_EVERY: Duration = Duration::from_secs(1);
@@ -75,9 +76,21 @@ impl Roster {
                 }
             }
         };
+        let heartbeats = async {
+            loop {
+                sleep(HEARTBEAT_EVERY).await;
+                // The gossip reports failures.
+                drop(
+                    self.root
+                        .send_heartbeat(&|own| Box::pin(self.heartbeat(site, own)))
+                        .await,
+                );
+            }
+        };
         let must_fetch = group.address(group.own).is_none() && group.address(site).is_some();
         tokio::select! {
             () = gossiping => {}
+            () = heartbeats, if group.address(site).is_some() => {}
             () = self.keep_fetching(site), if must_fetch => {}
         }
     }

@@ -22,7 +22,7 @@ use crate::transport::calls::{Call, encode, not_applied};
 
 /// How long a zone holds back transactions, and how long it pauses commits, if the coordinator is gone.
 const HELD_BACK_FOR: Duration = Duration::from_secs(10);
-const PAUSED_FOR: Duration = Duration::from_secs(3);
+pub(super) const PAUSED_FOR: Duration = Duration::from_secs(3);
 
 #[compile_once]
 impl Site {

@@ -127,6 +127,9 @@ impl Site {
                     .map(|revision| revision.0),
             )),
             TransactionCall::Cut { id, step } => self.execute_cut_step(id, step).await,
+            TransactionCall::Backup { cut, step } => {
+                self.execute_backup_step(&cut, step).await.map(encode)
+            }
             TransactionCall::Resolve { decider } => {
                 if let Some((id, _)) = transactions.prepared().filter(|part| part.1 == decider) {
                     self.resolve_part(id, &decider).await?;

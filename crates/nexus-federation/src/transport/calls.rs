@@ -21,9 +21,11 @@ use crate::site::{Located, Site, no_such_zone};
 use crate::sites::mechanisms::SiteId;
 use crate::sites::messages::{ModeCall, Payload, RosterCall};
 use crate::transactions::TransactionCall;
+use crate::transport::departure::DepartureCall;
 use crate::transport::member::GuestCall;
 use crate::transport::messages::{
-    EraseCall, ForkCall, HookMessage, MoveCall, QuotaCall, RemovalCall, SnapshotCall, SqlCall,
+    EraseCall, ForkCall, HookMessage, MoveCall, QuotaCall, RemovalCall, RestoreCall, SnapshotCall,
+    SqlCall,
 };
 use crate::transport::sent::{Proto, SentContext};
 
@@ -106,7 +108,9 @@ pub(crate) enum Call {
     Snapshot(Box<SnapshotCall>),
     Erase(SentContext, Box<EraseCall>),
     Move(MoveCall),
+    Departure(Box<DepartureCall>),
     Mode(ModeCall),
+    Restore(RestoreCall),
     /// Delivers a message from another site to the zone's synchroniser.
     Synchronise {
         from: SiteId,
@@ -231,6 +235,8 @@ impl Call {
             | Self::Quota(..)
             | Self::Sql(..)
             | Self::Move(_)
+            | Self::Departure(_)
+            | Self::Restore(_)
             | Self::RolesFromSplit
             | Self::Snapshot(_)
             | Self::SplitOf { .. }
@@ -350,6 +356,11 @@ impl Site {
         if let (Call::ForgetGuests { home }, Some(site)) = (&mut call, &self.state.joined_as) {
             *home = names::home_at_site(site, home);
         }
+        if let Call::Departure(call) = &mut call
+            && let DepartureCall::Apply(order) = &mut **call
+        {
+            order.site.clone_from(&self.state.joined_as);
+        }
         // Another site must not choose the references that this one releases.
         if matches!(call, Call::PrepareDestroy) && self.state.is_shared() {
             return Ok(Some(Value::Array(Vec::new())));
@@ -446,11 +457,13 @@ impl Site {
                 reply(self.reconcile_zone(also_mounts).map(Proto).map(Ok))
             }
             Call::Transaction(call) => self.execute_transaction_call(call).boxed(),
+            Call::Departure(call) => self.answer_departure_call(*call).boxed(),
             Call::Move(call) => self.answer_move_call(call).boxed(),
             Call::Fork(call) => self.answer_fork_call(call).boxed(),
             Call::Snapshot(call) => self.execute_snapshot_call(*call).boxed(),
             Call::PrepareDestroy => reply(self.prepare_destroy()),
             Call::Erase(who, call) => self.execute_erase_call(who, *call).boxed(),
+            Call::Restore(call) => self.answer_restore_call(call).boxed(),
             Call::Mode(call) => self.answer_mode_call(call).boxed(),
             Call::Synchronise { from, body } => reply(self.synchronise(from, body)),
             Call::Root(call) => self.execute_in_root(call).boxed(),

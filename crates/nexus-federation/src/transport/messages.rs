@@ -3,13 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use nexus_api::{AskSql, ErasePath, EraseReport, Merge, Operation, Quota, Row, Snapshot, Verb};
+use nexus_api::{
+    AskSql, Consistency, ErasePath, EraseReport, Merge, Operation, Quota, Row, Snapshot, Verb,
+};
 use nexus_dispatch::Request;
 use nexus_fs::Load;
 use nexus_fs::{EraseScope, Traces};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::records::{MountRecord, PeerRecord, Reference};
 use crate::transport::claim::Claim;
 use crate::transport::sent::{Proto, SentContext};
 
@@ -116,10 +119,17 @@ pub(crate) enum SnapshotCall {
         cut: String,
         whole: Proto<Snapshot>,
         zone: String,
-        mounts: Vec<u64>,
+        covered: Covered,
     },
     Change(Proto<Snapshot>, PartChange),
     IsNameTaken(String),
+}
+
+/// What a snapshot includes of one zone.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Covered {
+    pub directories: BTreeSet<String>,
+    pub mounts: BTreeSet<u64>,
 }
 
 /// What happens to a part, and to those below it.
@@ -175,4 +185,44 @@ pub(crate) enum MoveCall {
         below: u64,
         limit: usize,
     },
+}
+
+/// The calls that follow the restore of one zone.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum RestoreCall {
+    /// Gives the restored zone the mode and the mounts of the replaced one. Returns what is lost.
+    TakeOver {
+        replaced: Option<Replaced>,
+        has_sites: bool,
+    },
+    /// Returns a description of each mount of the named zone that leads nowhere.
+    BrokenMounts(String),
+    HasReference(String),
+    /// Sends the rules again to the subzone that has this reference.
+    HandDown(String),
+}
+
+/// The mode and the mounts that a zone had when a restore replaced it.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Replaced {
+    pub(crate) mode: Consistency,
+    pub(crate) references: Vec<ReplacedReference>,
+    pub(crate) mounts: Vec<ReplacedMount>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ReplacedReference {
+    pub reference: Reference,
+    pub path: String,
+    /// When the directory was created, because a restore makes inode numbers available again.
+    pub created: i64,
+    /// The roles that came with the mount.
+    pub roles: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ReplacedMount {
+    pub mount: MountRecord,
+    pub path: String,
+    pub peer: Option<PeerRecord>,
 }

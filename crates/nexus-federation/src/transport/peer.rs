@@ -19,6 +19,7 @@ use nexus_service_api::{Context, RETRY_AFTER_MS};
 use nexus_types::objects::{CompleteMultipart, PutObject, PutPart};
 use tokio::time::{Instant, timeout};
 
+use crate::incarnations::INCARNATION_HEADER;
 use crate::records::{Address, Connection, MountRecord, PeerRecord};
 use crate::site::Site;
 use crate::state::Federation;
@@ -27,6 +28,7 @@ use crate::transport::foreign::Foreign;
 use crate::transport::invitation::{credential, hash, with_zone};
 
 mod checks;
+mod heartbeats;
 
 /// The facts with which a zone says where it has moved.
 pub(crate) const MOVED_TO: &str = "moved_to";
@@ -50,8 +52,9 @@ pub(crate) struct PeerClient {
     state: Arc<Federation>,
     name: String,
     record: Arc<PeerRecord>,
-    /// Whether the record is a row of `state`, and not that of a destroyed zone.
-    is_stored: bool,
+    /// If the record is that of a destroyed zone and not a row of `state`, that zone's incarnation.
+    former_incarnation: Option<String>,
+    has_shared_stores: bool,
 }
 
 impl Site {
@@ -61,17 +64,24 @@ impl Site {
             record: self.state.peers.get(name).ok_or_else(mount_ended)?,
             state: Arc::clone(&self.state),
             name: name.to_owned(),
-            is_stored: true,
+            former_incarnation: None,
+            has_shared_stores: self.node.has_shared_stores(),
         })
     }
 
     /// Returns the client for a peer of a zone that was destroyed.
-    pub(crate) fn former_peer(&self, name: String, record: PeerRecord) -> PeerClient {
+    pub(crate) fn former_peer(
+        &self,
+        name: String,
+        record: PeerRecord,
+        incarnation: String,
+    ) -> PeerClient {
         PeerClient {
             state: Arc::clone(&self.state),
             name,
             record: Arc::new(record),
-            is_stored: false,
+            former_incarnation: Some(incarnation),
+            has_shared_stores: self.node.has_shared_stores(),
         }
     }
 }
@@ -84,6 +94,10 @@ impl PeerClient {
 
     fn secret(&self) -> Result<String> {
         self.state.reveal(&self.record.secret)
+    }
+
+    async fn incarnation(&self) -> Result<String> {
+        self.state.stated_incarnation(self.has_shared_stores).await
     }
 
     fn unavailable(&self, message: &'static str) -> Error {
@@ -123,7 +137,7 @@ impl PeerClient {
     async fn explained(&self, error: Error) -> Error {
         let is_transport = std::error::Error::source(&error).is_some();
         let explained = match error.kind() {
-            Kind::Conflict if self.is_stored && error.fact(MOVED_TO).is_some() => self.follow(&error).await,
+            Kind::Conflict if self.former_incarnation.is_none() && error.fact(MOVED_TO).is_some() => self.follow(&error).await,
             Kind::Unauthenticated => Error::denied("the peer does not accept this share; it may run a version without federation, or have lost the zone")
                 .with("peer", &self.name),
             Kind::Unsupported if is_transport => Error::unsupported("the peer runs a version of Nexus that does not support this; ask its operator to upgrade")
@@ -175,7 +189,7 @@ impl PeerClient {
             .state
             .peers
             .get(&self.name)
-            .filter(|_| self.is_stored)?;
+            .filter(|_| self.former_incarnation.is_none())?;
         (record.address != self.record.address).then(|| Self {
             record,
             ..self.clone()
@@ -216,19 +230,41 @@ impl PeerClient {
 
     pub(crate) async fn describe(&self) -> Result<DescribePeerResponse> {
         let peer_secret = self.secret()?;
-        let Raw(described) = self.call(DescribePeerRequest { peer_secret }).await?;
+        let incarnation = self.incarnation().await?;
+        let Raw(described) = self
+            .call(DescribePeerRequest {
+                peer_secret,
+                incarnation,
+            })
+            .await?;
         Ok(described)
     }
 
     pub(crate) async fn attach(&self, mut request: AttachShareRequest) -> Result<()> {
         request.peer_secret = self.secret()?;
+        request.incarnation = self.incarnation().await?;
         request.credential_hash = hash(&credential(&request.peer_secret, &request.share));
         self.call(request).await.map(drop)
     }
 
     pub(crate) async fn release(&self, share: &str) -> Result<()> {
+        // The share belongs to the original node.
+        if self.state.is_copy {
+            return Ok(());
+        }
         let (share, peer_secret) = (share.to_owned(), self.secret()?);
-        match self.call(ReleaseShareRequest { share, peer_secret }).await {
+        let incarnation = match &self.former_incarnation {
+            Some(stated) => stated.clone(),
+            None => self.incarnation().await?,
+        };
+        match self
+            .call(ReleaseShareRequest {
+                share,
+                peer_secret,
+                incarnation,
+            })
+            .await
+        {
             // The peer no longer has the zone.
             Err(error) if error.kind() == Kind::NotFound => Ok(()),
             released => released.map(drop),
@@ -274,6 +310,7 @@ impl PeerClient {
         caller: &Caller,
         request: AnyRequest,
     ) -> Result<(AnyAnswer, Client)> {
+        let incarnation = self.incarnation().await?;
         let connection = self.connect().await?;
         let key = with_zone(
             credential(&self.secret()?, &mount.reference),
@@ -281,6 +318,7 @@ impl PeerClient {
         );
         let client = connection
             .with_key(&key)?
+            .with_header(INCARNATION_HEADER, &incarnation)?
             .with_header(GUEST_HEADER, &claim.to_header()?)?;
         Ok((self.send(client, caller, request).await?, connection))
     }

@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::{PAGE, STALLED_MAX};
+use crate::caller::{ContentRead, ReadKind};
 use crate::cleanup::maintenance::{DAMAGED_MAX, DamageSearch};
 use crate::cleanup::manifests::is_zero;
 use crate::content::Pinned;
@@ -26,6 +27,7 @@ use crate::files::uploads::is_upload_row;
 use crate::keys;
 use crate::session::Session;
 use crate::types::At;
+use crate::types::Ino;
 use crate::view::next_key;
 
 /// The maximum number of concurrent exports of one zone. Each export holds a metastore snapshot.
@@ -38,8 +40,42 @@ const READ_AHEAD: usize = 3;
 /// The memory for those blocks and blobs.
 const WORKING_BYTES: u64 = 16 << 20;
 
+/// A state of a zone that can be exported later. No blob is garbage-collected while it exists.
+pub struct HeldState {
+    snapshot: Option<Arc<dyn MetastoreSnapshot>>,
+    _pinned: Pinned,
+}
+
 #[compile_once]
 impl Session {
+    /// Does the slow part of [`capture_state`](Self::capture_state) in advance.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` if the caller may not administer the whole zone.
+    pub async fn prepare_state(&self) -> Result<HeldState> {
+        self.caller.administer().await?;
+        Ok(HeldState {
+            snapshot: None,
+            _pinned: self.zone.content.pins.pin_all().await,
+        })
+    }
+
+    /// Fixes the zone's current state as the one that `state` holds.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the metastore.
+    pub async fn capture_state(&self, mut state: HeldState) -> Result<HeldState> {
+        state.snapshot = Some(self.settled_snapshot().await?);
+        Ok(state)
+    }
+
+    async fn settled_snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
+        self.zone.prepared.admit_read_of_all().await?;
+        self.zone.metastore.snapshot().await
+    }
+
     /// Returns a stream with an archive of the zone's current state. The zone stays in use. No
     /// exported blob is garbage-collected until the stream ends or is dropped. The stream ends with
     /// an error if it is not read for five minutes.
@@ -52,9 +88,24 @@ impl Session {
     /// `PermissionDenied` if the caller may not administer the whole zone, `LimitExceeded` if
     /// [`EXPORTS_MAX`] other exports are running, and any error from the stores.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
+        self.export_state(options, None).await
+    }
+
+    /// Like [`export_zone`](Self::export_zone), but exports `state` if one has been captured.
+    ///
+    /// # Errors
+    ///
+    /// The same as `export_zone`.
+    pub async fn export_state(
+        &self,
+        options: ExportOptions,
+        state: Option<HeldState>,
+    ) -> Result<ByteStream> {
         let mut held = self.hold_content().await?;
-        self.zone.prepared.admit_read_of_all().await?;
-        let snapshot = self.zone.metastore.snapshot().await?;
+        let snapshot = match state.and_then(|state| state.snapshot) {
+            Some(snapshot) => snapshot,
+            None => self.settled_snapshot().await?,
+        };
         let housekeeping = self.zone.housekeeping.get().cloned();
         held.exporting = housekeeping.map(|it| it.exporting(snapshot.revision()));
         let header = self.header(&*snapshot, options);
@@ -94,6 +145,8 @@ impl Session {
 
     async fn hold_content(&self) -> Result<Held> {
         self.caller.administer().await?;
+        let everything = ContentRead::of_tree(ReadKind::Export, "/", &[Ino::ROOT.0]);
+        self.caller.admit_read(everything).await?;
         let place = self.zone.exports.clone().try_acquire_owned().map_err(|_| {
             Error::limit("too many exports of this zone are running; wait until one has finished")
                 .with("most", EXPORTS_MAX)

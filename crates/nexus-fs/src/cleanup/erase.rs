@@ -13,6 +13,7 @@ use nexus_tree::Compiled;
 
 use crate::cleanup::deltas::Dependencies;
 use crate::cleanup::retention::Released;
+use crate::content::blob_key;
 use crate::etag::Etag;
 use crate::forks::{in_part, part_of};
 use crate::history::handover::Handovers;
@@ -266,6 +267,7 @@ impl Session {
         }
         for blob in blobs {
             self.collect(blob, false).await?;
+            self.zone.content.objects.purge(&blob_key(&blob)).await?;
         }
         Ok(())
     }

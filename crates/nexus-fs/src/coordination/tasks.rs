@@ -5,6 +5,7 @@
 
 mod access;
 mod committing;
+mod departures;
 mod limits;
 mod listing;
 pub(crate) mod memory;

@@ -29,7 +29,7 @@ use nexus_kernel::{Durability, Error, Op, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
-use crate::caller::Caller;
+use crate::caller::{Caller, ContentRead, ReadKind};
 use crate::coordination::locks::fence_guards;
 use crate::files::read::stat_of;
 use crate::keys;
@@ -86,12 +86,6 @@ impl Session {
         self.open_for(ino, mode, actions).await
     }
 
-    /// Returns whether hooks are called when this caller reads a file.
-    #[must_use]
-    pub fn has_read_hooks(&self) -> bool {
-        self.caller.interceptor(true).is_some()
-    }
-
     async fn open_for(&self, ino: Ino, mode: OpenMode, actions: &[Action]) -> Result<Handle> {
         let file = self.open_inode(ino, actions).await?;
         let mut handle = Handle {
@@ -105,9 +99,10 @@ impl Session {
         // Register the handle before reading the inode, so that a concurrent unlink keeps it.
         let inode = handle.file.refresh(&self.zone).await?;
         handle.version = inode.record.version;
-        if actions.contains(&Action::Read) && self.has_read_hooks() {
-            let (path, _) = handle.file.place();
-            self.caller.intercept_read(&path, inode.record.size).await?;
+        if actions.contains(&Action::Read) && self.caller.are_reads_observed() {
+            let (path, chain) = self.caller.place_of(ino).await?;
+            let read = ContentRead::of_file(ReadKind::Open, &path, &chain, &inode.record);
+            self.caller.admit_read(read).await?;
         }
         Ok(handle)
     }

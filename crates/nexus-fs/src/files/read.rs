@@ -7,6 +7,7 @@ use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::Action;
 
 use crate::cache::CachedInode;
+use crate::caller::{ContentRead, ReadKind};
 use crate::records::unreadable;
 use crate::resolve::{ResolvedPath, not_found};
 use crate::resources::reserve_to_read;
@@ -90,7 +91,7 @@ impl Session {
     }
 
     async fn open_once(&self, path: &str, at: At, range: Option<Range<u64>>) -> Result<Content> {
-        let (stat, inode) = self.file(path, at).await?;
+        let (stat, inode) = self.file(path, at, self.reads_as).await?;
         let range = cut(range, stat.size, path)?;
         let body = self
             .zone
@@ -128,7 +129,7 @@ impl Session {
     }
 
     async fn read_once(&self, path: &str, at: At, range: Option<Range<u64>>) -> Result<FileBytes> {
-        let (stat, inode) = self.file(path, at).await?;
+        let (stat, inode) = self.file(path, at, self.reads_as).await?;
         let range = cut(range, stat.size, path)?;
         check_whole(range.end - range.start, &stat, path)?;
         let reserved = reserve_to_read(range.end - range.start).await?;
@@ -136,19 +137,56 @@ impl Session {
         Ok(FileBytes { stat, bytes })
     }
 
-    /// Resolves a path to a regular file that the caller may read.
-    pub(crate) async fn file(&self, path: &str, at: At) -> Result<(Stat, Arc<CachedInode>)> {
+    /// Returns whether hooks are called when this caller reads a file.
+    #[must_use]
+    pub fn has_read_hooks(&self) -> bool {
+        self.caller.interceptor(true).is_some()
+    }
+
+    /// Admits a search result that reveals a file's content without reading the file.
+    #[doc(hidden)]
+    pub async fn admit_search_result(&self, path: &str, at: At) -> Result<()> {
+        if self.caller.are_reads_observed() {
+            self.file(path, at, ReadKind::Search).await?;
+        }
+        Ok(())
+    }
+
+    /// Resolves a path to a regular file, and admits the caller's read of it.
+    pub(crate) async fn file(
+        &self,
+        path: &str,
+        at: At,
+        kind: ReadKind,
+    ) -> Result<(Stat, Arc<CachedInode>)> {
         let view = self.view(at).await?;
+        let Found { place, ino, inode } = self.find_file(&view, path).await?;
+        let read = ContentRead::of_file(kind, &place.path, &place.chain, &inode.record);
+        self.caller
+            .admit_read(read.in_past(view.at.is_some()))
+            .await?;
+        Ok((inode.record.stat(Ino(ino), inode.revision)?, inode))
+    }
+
+    /// Resolves a path to a regular file that the caller may read. To return its content, use
+    /// [`file`](Self::file).
+    pub(crate) async fn find_file<'p>(&self, view: &View<'_>, path: &'p str) -> Result<Found<'p>> {
         let found = self
-            .resolve_permitted(&view, Action::Read, path, true)
+            .resolve_permitted(view, Action::Read, path, true)
             .await?;
         if found.place.kind() == Some(FileKind::Directory) {
             return Err(is_a_directory(&found.place.path));
         }
-        let Found { place, ino, inode } = found;
-        self.caller
-            .intercept_read(&place.path, inode.record.size)
-            .await?;
+        Ok(found)
+    }
+
+    /// Works like [`file`](Self::file), for a change that shows the caller none of the content.
+    pub(crate) async fn file_to_change(
+        &self,
+        path: &str,
+        at: At,
+    ) -> Result<(Stat, Arc<CachedInode>)> {
+        let Found { ino, inode, .. } = self.find_file(&self.view(at).await?, path).await?;
         Ok((inode.record.stat(Ino(ino), inode.revision)?, inode))
     }
 

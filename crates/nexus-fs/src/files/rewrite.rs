@@ -31,7 +31,7 @@ impl Session {
         let _alone = self.zone.rewriting.take(path).await;
         for _ in 0..REWRITES_MAX {
             self.caller.check_may_continue()?;
-            let before = match self.read_base(|at| self.file(path, at)).await? {
+            let before = match self.read_base(|at| self.file_to_change(path, at)).await? {
                 Ok(file) => Some(file),
                 Err(error) if error.kind() == Kind::NotFound => None,
                 Err(error) => return Err(error),

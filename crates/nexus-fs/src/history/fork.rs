@@ -19,7 +19,6 @@ pub use merge::{
     MergeConflict, MergeConflictKind, MergeOptions, MergeReport, MergeStrategy,
 };
 pub(crate) use merge::{Merged, as_text, merge_texts, steps_to_compare};
-pub(crate) use mounts::SplitOff;
 pub(crate) use nexus_tree::forks::{Part, PartRecord, WHITEOUT, is_forked, part_of};
 pub(crate) use release::release_fork;
 

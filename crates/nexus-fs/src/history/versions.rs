@@ -5,6 +5,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use crate::cache::CachedInode;
+use crate::caller::{ContentRead, ReadKind};
 use crate::cleanup::retention::collected;
 use crate::content::Stored;
 use crate::files::writes::{Extra, REWRITES_MAX, busy};
@@ -12,9 +13,7 @@ use crate::history::lineage::{Origin, Source, SourceKind};
 use crate::places::gone;
 use crate::session::Session;
 use crate::steps::is_a_directory;
-use crate::types::{
-    At, Changed, Content, FileBytes, FileKind, Ino, Precondition, Version, WriteOptions,
-};
+use crate::types::{At, Changed, Content, FileBytes, Ino, Precondition, Version, WriteOptions};
 
 mod deleted;
 mod moved;
@@ -95,7 +94,7 @@ impl Session {
     /// Returns `NotFound` if there is no such version. Otherwise fails as [`open`](Self::open)
     /// does.
     pub async fn open_version(&self, path: &str, version: u64) -> Result<Content> {
-        let (ino, state) = self.version_state(path, version).await?;
+        let (ino, state) = self.version_to_read(path, version, ReadKind::Read).await?;
         let stat = state.record.stat(ino, state.since)?;
         let range = 0..stat.size;
         let body = self
@@ -116,7 +115,7 @@ impl Session {
     /// [`READ_WHOLE_BYTES_MAX`](crate::READ_WHOLE_BYTES_MAX). Otherwise fails as
     /// [`open_version`](Self::open_version) does.
     pub async fn read_version(&self, path: &str, version: u64) -> Result<FileBytes> {
-        let (ino, state) = self.version_state(path, version).await?;
+        let (ino, state) = self.version_to_read(path, version, ReadKind::Read).await?;
         let stat = state.record.stat(ino, state.since)?;
         if stat.size > crate::READ_WHOLE_BYTES_MAX {
             return Err(Error::limit(
@@ -143,7 +142,9 @@ impl Session {
     ) -> Result<Changed> {
         for _ in 0..REWRITES_MAX {
             let now = self.stat(path, At::Latest).await?;
-            let (ino, state) = self.version_state(path, version).await?;
+            let (ino, state) = self
+                .version_among(self.states(path).await?, path, version)
+                .await?;
             let source = Source {
                 kind: SourceKind::Rollback,
                 origin: Origin::Inode {
@@ -169,10 +170,29 @@ impl Session {
         Err(busy(path))
     }
 
-    /// Returns a version of the file that is at `path` now, and the inode that the version belonged
-    /// to.
-    pub(crate) async fn version_state(&self, path: &str, version: u64) -> Result<(Ino, State)> {
-        let mut states = self.states(path).await?;
+    /// Finds a version of the file that is at `path` now, and admits the caller's read of it.
+    pub(crate) async fn version_to_read(
+        &self,
+        path: &str,
+        version: u64,
+        kind: ReadKind,
+    ) -> Result<(Ino, State)> {
+        let view = self.zone.view(At::Latest).await?;
+        let found = self.find_file(&view, path).await?;
+        let states = States::new(self, found.ino, &found.inode);
+        let (ino, state) = self.version_among(states, path, version).await?;
+        let read = ContentRead::of_file(kind, &found.place.path, &found.place.chain, &state.record);
+        self.caller.admit_read(read.in_past(true)).await?;
+        Ok((ino, state))
+    }
+
+    /// Returns a version of a file, and the inode that the version belonged to.
+    async fn version_among(
+        &self,
+        mut states: States<'_>,
+        path: &str,
+        version: u64,
+    ) -> Result<(Ino, State)> {
         let newer = states.skip_to(version).await?;
         let ino = Ino(states.file());
         match states.first_of_version().await? {
@@ -194,12 +214,7 @@ impl Session {
     /// Returns the states of the file that is at `path` now, newest first.
     pub(crate) async fn states(&self, path: &str) -> Result<States<'_>> {
         let view = self.zone.view(At::Latest).await?;
-        let found = self
-            .resolve_permitted(&view, Action::Read, path, true)
-            .await?;
-        if found.place.kind() == Some(FileKind::Directory) {
-            return Err(is_a_directory(&found.place.path));
-        }
+        let found = self.find_file(&view, path).await?;
         Ok(States::new(self, found.ino, &found.inode))
     }
 }

@@ -77,6 +77,15 @@ impl Zone {
         Ok(())
     }
 
+    /// Lists the attached stores without enabling or opening them.
+    #[doc(hidden)]
+    pub async fn list_external(&self, stores: Arc<dyn OpenExternal>) -> Result<Vec<StoreMount>> {
+        AttachedStores::load(&self.shared.tree, stores)
+            .await?
+            .list()
+            .await
+    }
+
     /// Begins to import in the background the changes of the stores that have a change feed.
     pub fn follow_external(&self) {
         if let Some(stores) = self.shared.attached.get() {

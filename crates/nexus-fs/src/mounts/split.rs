@@ -16,7 +16,6 @@ use nexus_service_api::Action;
 use tokio::sync::OwnedRwLockWriteGuard;
 
 use crate::files::handles::WritesPaused;
-use crate::history::fork::SplitOff;
 use crate::history::handover::{Ancestry, Handover};
 use crate::history::log::ChangeKind;
 use crate::keys;
@@ -357,7 +356,6 @@ impl CustomStep for Replace {
         };
         // FUSE mounts recognise a split by this size.
         link_mount_point(tx, &path, self.point, record).await?.size = self.first_new_ino;
-        tx.also(SplitOff::record(self.top, self.point));
         if let Some(from) = self.history_from {
             tx.also(Handover::record(self.top, from));
         }

@@ -93,7 +93,7 @@ impl Session {
     }
 
     async fn read_to_edit(&self, path: &str, at: At) -> Result<(FileBytes, Reservation)> {
-        let (stat, inode) = self.file(path, at).await?;
+        let (stat, inode) = self.file(path, at, self.reads_as).await?;
         edit::check_size(stat.size as usize).map_err(|error| error.with("path", path))?;
         // The edited text is assumed to be like the present one.
         let load = || {

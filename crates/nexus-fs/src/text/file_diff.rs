@@ -5,6 +5,7 @@ use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 
 use crate::caller::LEADS_TO;
+use crate::caller::ReadKind;
 use crate::compute::compute;
 use crate::history::versions::VersionAt;
 use crate::path;
@@ -79,12 +80,12 @@ impl Session {
     async fn side(&self, (path, at): &(&str, VersionAt)) -> Result<Option<Side>> {
         match at {
             VersionAt::Version(version) => {
-                let (ino, state) = self.version_state(path, *version).await?;
+                let (ino, state) = self.version_to_read(path, *version, ReadKind::Diff).await?;
                 let stat = state.record.stat(ino, state.since)?;
                 let record = state.record;
                 Ok(Some(Side { stat, record }))
             }
-            VersionAt::At(at) => match self.file(path, at.clone()).await {
+            VersionAt::At(at) => match self.file(path, at.clone(), ReadKind::Diff).await {
                 Ok((stat, inode)) => Ok(Some(Side {
                     stat,
                     record: inode.record.clone(),

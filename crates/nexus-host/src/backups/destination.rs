@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nexus_backup::{Repository, check_is_local, is_url};
+use nexus_backup::{Repository, check_is_local, is_url, split_encryption};
 use nexus_kernel::{Error, ObjectStore, Result};
 use nexus_platform::process::variable;
 use nexus_store_api::store_uri::StoreUri;
@@ -27,9 +27,11 @@ impl Destination {
     /// may be read-only.
     pub(crate) async fn to_read(name: Option<&str>, storage: &Storage) -> Result<Self> {
         let uri = match name {
-            Some(folder) if !is_url(folder) => return Self::in_folder(folder),
+            Some(folder) if !is_url(folder) => {
+                return Self::in_folder(folder, &*storage.drivers).await;
+            }
             Some(url) => url.parse().map_err(Error::invalid)?,
-            None => storage.own_bucket().cloned().ok_or_else(|| {
+            None => storage.bucket.clone().ok_or_else(|| {
                 Error::invalid(
                     "specify the folder or bucket that holds the backups, or set \
                  `object_store` to the lost node's bucket",
@@ -39,7 +41,9 @@ impl Destination {
         Self::open(&*storage.drivers, &uri, None, false).await
     }
 
-    fn in_folder(name: &str) -> Result<Self> {
+    async fn in_folder(name: &str, drivers: &dyn Drivers) -> Result<Self> {
+        let (name, is_encrypted) = split_encryption(name);
+        let masters = is_encrypted.then(|| drivers.master_keys()).transpose()?;
         check_is_local(name)?;
         let folder = match is_unexpanded(name) {
             true => expand_path(name, variable)
@@ -47,7 +51,7 @@ impl Destination {
             false => name.into(),
         };
         Ok(Self {
-            repository: Repository::in_folder(folder.into()),
+            repository: Repository::open_folder(folder.into(), masters, false).await?,
             bucket: None,
         })
     }
@@ -111,7 +115,7 @@ impl Destination {
 
     /// Returns an error if a node stores its file contents under this prefix. Only that node may
     /// change the backups there.
-    pub(super) async fn check_holds_no_contents(&self) -> Result<()> {
+    pub(crate) async fn check_holds_no_contents(&self) -> Result<()> {
         let Some((uri, store)) = &self.bucket else {
             return Ok(());
         };

@@ -1,7 +1,10 @@
 //! The backups in the bucket that also holds the node's file contents.
 //!
-//! These backups contain only metadata. A blob therefore stays in the bucket for as long as any
-//! backup refers to it, even after garbage collection or the destruction of its zone.
+//! A single node's backups contain only metadata. A blob therefore stays in the bucket for as long as
+//! any backup refers to it, even after garbage collection or the destruction of its zone.
+//!
+//! The backups of a cluster or a database have their own copy of each blob, so the members collect
+//! garbage without asking each other.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -28,6 +31,8 @@ const PAGE: usize = 1_000;
 pub struct OwnBucket {
     pub(super) uri: StoreUri,
     drivers: Arc<dyn Drivers>,
+    /// If other nodes share the bucket, the name under which this one locks the backups.
+    holder: Option<String>,
     destination: OnceCell<Destination>,
     /// Incremented at the start and end of each change to the backups, so it is odd during a
     /// change.
@@ -61,16 +66,21 @@ struct RetainedInZone {
 }
 
 impl OwnBucket {
-    /// Creates the handle. The bucket is opened on first use.
-    pub fn new(uri: StoreUri, drivers: Arc<dyn Drivers>) -> Self {
+    /// Creates the handle. The bucket is opened on first use. `holder` names this node if others share it.
+    pub fn new(uri: StoreUri, drivers: Arc<dyn Drivers>, holder: Option<String>) -> Self {
         Self {
             uri,
             drivers,
+            holder,
             destination: OnceCell::new(),
             version: AtomicU64::new(0),
             known: tokio::sync::Mutex::default(),
             withheld: Mutex::default(),
         }
+    }
+
+    pub(super) const fn is_shared(&self) -> bool {
+        self.holder.is_some()
     }
 
     /// Returns the handle through which a zone's garbage collection checks whether a backup needs a
@@ -84,11 +94,11 @@ impl OwnBucket {
 
     /// Returns whether any backup refers to the contents of the zone with this id.
     pub(crate) async fn refers_to(&self, id: &str) -> Result<bool> {
-        Ok(ids(&self.known().await?.manifests).contains(id))
+        Ok(!self.is_shared() && ids(&self.known().await?.manifests).contains(id))
     }
 
     pub(super) async fn destination(&self) -> Result<&Destination> {
-        let open = || Destination::open(&*self.drivers, &self.uri, None, true);
+        let open = || Destination::open(&*self.drivers, &self.uri, self.holder.as_deref(), true);
         self.destination.get_or_try_init(open).await
     }
 
@@ -176,7 +186,7 @@ impl OwnBucket {
 #[async_trait]
 impl RetainedContents for RetainedInZone {
     async fn is_needed(&self, blob: BlobName, dry_run: bool) -> Result<bool> {
-        let is_needed = self.own.names(&self.zone, blob).await?;
+        let is_needed = !self.own.is_shared() && self.own.names(&self.zone, blob).await?;
         if is_needed && !dry_run {
             self.own.withheld.lock().insert(self.zone.clone());
         }

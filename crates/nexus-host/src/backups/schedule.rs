@@ -1,9 +1,8 @@
-//! Runs scheduled metadata backups to the bucket that holds the file contents.
+//! Runs scheduled backups to the bucket that holds the file contents.
 
 use std::time::Duration;
 
-use nexus_api::CreateBackup;
-use nexus_app::{Backups, ServedZones};
+use nexus_app::ServedZones;
 use nexus_kernel::Result;
 
 use super::{NodeBackups, OwnBucket};
@@ -22,13 +21,13 @@ pub(super) async fn run(
     loop {
         tokio::time::sleep(wait).await;
         wait = every;
-        match backups.create(zones, CreateBackup::default()).await {
+        match backups.back_up_to_own(own, zones, true).await {
             Ok(made) if made.problems.is_empty() => {
-                tracing::debug!(made.id, made.added_bytes, "backed up the metadata");
+                tracing::debug!(made.id, made.added_bytes, "made a scheduled backup");
             }
             Ok(made) => tracing::error!(made.id, ?made.problems, "the backup is incomplete"),
             Err(error) => {
-                tracing::error!(%error, "the metadata could not be backed up");
+                tracing::error!(%error, "the scheduled backup failed");
                 continue;
             }
         }

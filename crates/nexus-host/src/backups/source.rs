@@ -1,19 +1,23 @@
 //! Presents this node's zones as the source of a backup.
 
 use async_trait::async_trait;
+use nexus_api::{CutZones, ZoneCut};
 use nexus_app::ServedZones;
 use nexus_archive::{BlobName, Progress};
 use nexus_backup::{Source, SourceZone};
-use nexus_kernel::{ByteStream, Error, Result, Timestamp};
+use nexus_kernel::{ByteStream, Result, Timestamp};
 use nexus_store_api::store_uri::is_same_place;
+use parking_lot::Mutex;
 
 use super::{NodeBackups, OwnBucket};
 
 pub(super) struct NodeSource<'a> {
     backups: &'a NodeBackups,
     zones: &'a ServedZones,
-    /// The node's own bucket, if it is the destination.
+    /// The node's own bucket, if it is the destination and the contents are not copied.
     own: Option<&'a OwnBucket>,
+    /// Holds the states of the latest cut.
+    cut: Mutex<Option<Box<dyn Send + Sync>>>,
 }
 
 impl<'a> NodeSource<'a> {
@@ -25,7 +29,8 @@ impl<'a> NodeSource<'a> {
         Self {
             backups,
             zones,
-            own,
+            own: own.filter(|own| !own.is_shared()),
+            cut: Mutex::default(),
         }
     }
 
@@ -64,18 +69,14 @@ impl Source for NodeSource<'_> {
         Ok(all)
     }
 
-    async fn export(&self, zone: &SourceZone) -> Result<ByteStream> {
-        let archive = self.zones.export(&zone.name).await?;
-        // A restore may have replaced the zone's stores since it was listed. The exported rows
-        // would then not match this id.
-        if zone.id_in_bucket.is_some() {
-            let mut listed = self.zones().await?.into_iter();
-            if !listed.any(|now| now.id_in_bucket == zone.id_in_bucket) {
-                let message = "the zone was replaced during the backup";
-                return Err(Error::unavailable(message));
-            }
-        }
-        Ok(archive)
+    async fn cut(&self, request: CutZones) -> Result<ZoneCut> {
+        let (cut, held) = self.zones.cut(request).await?;
+        *self.cut.lock() = Some(held);
+        Ok(cut)
+    }
+
+    async fn export(&self, zone: &SourceZone, cut: Option<String>) -> Result<ByteStream> {
+        self.zones.export_cut(&zone.name, cut).await
     }
 
     async fn export_rest(

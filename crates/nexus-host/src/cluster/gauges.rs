@@ -72,6 +72,7 @@ impl Gauges for MemberGauges {
             .into_iter()
             .chain(others)
             .chain(lag)
+            .chain(self.zones.get().map(|it| it.health_metric()))
             .collect()
     }
 }

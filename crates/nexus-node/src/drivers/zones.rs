@@ -9,6 +9,7 @@ use nexus_config::stores::{bare, bucket_of, config_of, needs_data_folder};
 use nexus_config::{Config, StoreUri};
 use nexus_host::{Drivers, OpenStores, Storage};
 use nexus_kernel::{ObjectStore, Result};
+use nexus_services::vault::MasterKeys;
 use nexus_services::zones::ListedZone;
 use nexus_store_api::opened::Opened;
 use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
@@ -54,6 +55,10 @@ impl Drivers for Configured {
         writable: bool,
     ) -> Result<Option<Arc<dyn ObjectStore>>> {
         bucket::connect(&self.0, uri, writable).await
+    }
+
+    fn master_keys(&self) -> Result<MasterKeys> {
+        self.0.master_keys()
     }
 
     fn record_store(

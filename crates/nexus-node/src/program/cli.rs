@@ -123,6 +123,10 @@ pub(crate) struct Restore {
     /// affected.
     #[arg(long)]
     pub(crate) check: bool,
+    /// Restore a copy that can run beside the original node. It is detached from sites, peers, attached
+    /// stores and outgoing automation, and needs stores of its own.
+    #[arg(long, conflicts_with_all = ["check", "list"])]
+    pub(crate) copy: bool,
     /// Only list the backups.
     #[arg(long, conflicts_with_all = ["backup", "check"])]
     pub(crate) list: bool,

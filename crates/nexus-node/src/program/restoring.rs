@@ -2,6 +2,7 @@
 
 use nexus_api::BackupInfo;
 use nexus_api::time::format_rfc3339;
+use nexus_config::stores::{bucket_of, is_database};
 use nexus_kernel::{Error, Result};
 use serde_json::json;
 
@@ -12,6 +13,7 @@ use crate::{Config, Node, RestoreConfig, Restored};
 pub(crate) async fn run(config: &Config, command: Restore) -> Result<()> {
     let mut which = RestoreConfig::default();
     (which.source, which.backup) = (command.source, command.backup);
+    which.copy = command.copy;
     if command.list {
         let all = Node::list_backups(config, &which).await?;
         return all.iter().try_for_each(|backup| match command.json {
@@ -24,7 +26,10 @@ pub(crate) async fn run(config: &Config, command: Restore) -> Result<()> {
         false => Node::restore(config, &which).await?,
     };
     print(&match command.json {
-        true => format!("{}\n", json!({"backup": done.backup, "zones": done.zones})),
+        true => format!(
+            "{}\n",
+            json!({"backup": done.backup, "zones": done.zones, "copy": done.is_copy, "connections": done.connections, "notes": done.notes})
+        ),
         false => text(&done, command.check),
     })?;
     let is_sound = done.zones.iter().all(|zone| zone.problems.is_empty());
@@ -34,11 +39,21 @@ pub(crate) async fn run(config: &Config, command: Restore) -> Result<()> {
             "the restore finished and a node can be started, but the backup had the \
              problems listed above",
         )),
-        (true, false) if !command.json => print(
-            "start a node on this data folder, or create a cluster with `nexus-node \
-             cluster init`\n",
-        ),
+        (true, false) if !command.json => print(next_step(config)),
         (true, _) => Ok(()),
+    }
+}
+
+fn next_step(config: &Config) -> &'static str {
+    if is_database(&config.stores.metastore) {
+        "start a node on this data folder\n"
+    } else if config.requires_cluster {
+        "create the cluster on this data folder with `nexus-node cluster init`\n"
+    } else if bucket_of(config).is_some() {
+        "start a node on this data folder; for a cluster, restore with --set cluster.required=true \
+         instead, into a new folder and an unused prefix\n"
+    } else {
+        "start a node on this data folder, or create a cluster with `nexus-node cluster init`\n"
     }
 }
 
@@ -54,10 +69,30 @@ fn text(done: &Restored, is_check: bool) -> String {
         text += &format!("{verb} zone {} at revision {}\n", zone.zone, zone.revision);
         text += &indented(&zone.problems);
     }
+    for note in &done.notes {
+        text += &format!("{note}\n");
+    }
+    if !is_check {
+        text += &connections(done);
+    }
     if done.is_protected {
         text += "the contents in the bucket are protected from gc and erase; when the old data folder is no longer needed, start once with --set object_keep_adopted=false\n";
     }
     text
+}
+
+fn connections(done: &Restored) -> String {
+    let list = indented(&done.connections);
+    match done.is_copy {
+        true => format!(
+            "this node is a copy, which contacts no sites, peers or attached stores, and whose automation \
+             sends nothing\n{list}"
+        ),
+        false => format!(
+            "this node replaces the original, and takes over:\n  its backup destinations\n{list}\
+             to run beside the original instead, restore into a new folder with --copy\n"
+        ),
+    }
 }
 
 fn indented(problems: &[String]) -> String {

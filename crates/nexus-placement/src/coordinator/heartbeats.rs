@@ -169,6 +169,7 @@ impl Coordinator {
             );
             let node = Node {
                 lacks_bucket: !expected.is_empty() && bucket.is_some_and(|it| it != expected),
+                stands_aside: report.is_some_and(|it| it.stands_aside),
                 domain: report
                     .map(|it| it.profile.domain.clone())
                     .unwrap_or_default(),

@@ -176,6 +176,9 @@ impl Coordinator {
                 Some(node) if place == 0 && node.lacks_bucket => {
                     "the node does not have the cluster's bucket; give all nodes the same `object_store`"
                 }
+                Some(node) if place == 0 && node.stands_aside => {
+                    "the node cannot reach the bucket; see `nexus doctor`"
+                }
                 Some(node) if node.accepts(needed) => continue,
                 Some(node) if node.is_up() => {
                     "the node has too little free disk space for the zone; free some, or choose another node"

@@ -1,9 +1,9 @@
 //! Describes the placement to operators.
 
-use nexus_api::{NodePlacement, Placement, ZonePlacement, ask};
+use nexus_api::{Component, HealthProblem, NodePlacement, Placement, ZonePlacement, ask};
 
 use super::Coordinator;
-use crate::nodes::{NodeId, shown};
+use crate::nodes::{Member, NodeId, shown};
 use crate::planner::{Health, Node, Planner, Zone};
 use crate::table::{Assignment, Entry};
 
@@ -67,6 +67,51 @@ impl Coordinator {
                 .filter_map(|it| self.difference(it))
                 .count(),
         }
+    }
+
+    /// Returns the members that are not known to be down.
+    #[must_use]
+    pub fn running(&self) -> Vec<Member> {
+        let nodes = self.node_states().into_values();
+        nodes
+            .filter(|it| it.health != Health::Down)
+            .map(|it| it.member)
+            .collect()
+    }
+
+    /// Reports the members that do no work or differ from this one, and the zones that nobody serves.
+    #[must_use]
+    pub fn problems(&self) -> Vec<HealthProblem> {
+        let mut all = Vec::new();
+        let mut add = |problem: String, fix: &str| {
+            all.push(HealthProblem::new(Component::Cluster, problem, fix))
+        };
+        for node in self.node_states().values() {
+            let address = &node.member.address;
+            match (node.health, self.difference(node)) {
+                (Health::Down, _) => add(
+                    format!("The member {address} is down or cut off."),
+                    &format!(
+                        "start it, and check its disk and network; if it is lost, run `nexus cluster remove {address}`"
+                    ),
+                ),
+                (Health::Drained, _) => {
+                    add(format!("The member {address} is drained."), "restart it")
+                }
+                (_, Some(difference)) => add(
+                    format!("The member {difference}."),
+                    "give all members the same version and settings",
+                ),
+                _ => {}
+            }
+        }
+        if let count @ 1.. = self.counts().unavailable {
+            add(
+                format!("No member can serve {count} of the zones."),
+                "nexus zones placement    # names them",
+            );
+        }
+        all
     }
 
     /// Returns whether a zone fails to open although all its nodes are up, or most of its replicas
@@ -177,6 +222,11 @@ impl Coordinator {
             for name in node.failing.iter().take(NAMED_MAX).map(name_of) {
                 all.push(format!(
                     "{address} cannot open the zone {name}; see its log"
+                ));
+            }
+            if node.stands_aside && node.is_up() {
+                all.push(format!(
+                    "{address} cannot reach the bucket; see `nexus doctor`"
                 ));
             }
             if node.spare_bytes == 0 && node.member.id == self.term.node {

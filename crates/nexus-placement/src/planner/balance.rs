@@ -30,7 +30,7 @@ impl Planner {
         let targets = self
             .nodes
             .values()
-            .filter(|it| it.is_steady && !it.member.is_witness);
+            .filter(|it| it.is_steady && !it.stands_aside && !it.member.is_witness);
         let mut targets = Vec::from_iter(targets.filter(|it| it.accepts(0)));
         targets.sort_by_key(|it| load(self.load(it.member.id)));
         // A replica often has to stay in its domain, so each domain offers its own emptiest nodes.

@@ -1,4 +1,4 @@
-//! The file that marks a data folder whose restore has not finished.
+//! The files that mark a data folder whose restore has not finished, or that holds a copy of a node.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -11,6 +11,8 @@ use crate::folders::write_durably;
 
 /// The marker file, which exists while a restore is unfinished and identifies the backup.
 const UNFINISHED: &str = "RESTORING";
+/// The marker file of a copy.
+const COPY: &str = "COPY";
 /// The marker of a repair.
 pub(super) const REPAIR: &str = "repair\n";
 
@@ -32,7 +34,24 @@ pub fn check_finished(folder: &Path) -> Result<()> {
 
 /// Returns the marker of the backup that is being restored, if there is one.
 pub fn unfinished(folder: &Path) -> Result<Option<String>> {
-    match fs::read_to_string(folder.join(UNFINISHED)) {
+    read_marker(folder, UNFINISHED)
+}
+
+/// If the folder holds a detached copy of a node, returns the stores that the copy has outside it.
+pub fn stores_of_copy(folder: &Path) -> Result<Option<String>> {
+    match folder.join(COPY).exists() {
+        true => read_marker(folder, COPY),
+        false => Ok(None),
+    }
+}
+
+/// Durably marks the folder as that of a detached copy with these stores.
+pub fn mark_copy(folder: &Path, stores: &str) -> Result<()> {
+    write_durably(folder, COPY, stores.as_bytes()).map_err(|error| unusable(folder, error))
+}
+
+fn read_marker(folder: &Path, name: &str) -> Result<Option<String>> {
+    match fs::read_to_string(folder.join(name)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(|error| unusable(folder, error)),
     }

@@ -9,6 +9,8 @@ messages! {
     BackupStatus = BackupStatus {
         last, every_seconds, error, bucket_problem, zones_in_old_buckets,
     }
+    ZoneCut = ZoneCut { zones, is_deferred, problem, }
+    ZoneInCut = ZoneInCut { name, id, is_copied, cut, problem, }
     ZoneBucket = ZoneBucket { zone, bucket, }
     PrunedBackups = PrunedBackups { removed, kept, objects, }
     RestoreReport = RestoreReport { zone, revision, secrets, problems, site, }
@@ -22,5 +24,6 @@ requests! {
     RestoreZone = RestoreZoneRequest { name, destination, id, replace, }
     ImportZone = ImportBegin { name, replace, check, description, quota, storage_quota, }
     GetBackupStatus = GetBackupStatusRequest { check_bucket, }
+    CutZones = CutZonesRequest { destination, copied, changed_max, }
     RecordBackup = RecordBackupRequest { backup, }
 }

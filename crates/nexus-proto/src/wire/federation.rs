@@ -16,6 +16,7 @@ messages! {
     ZoneShare = ZoneShare { id, path, holder, read_only, created_by, expires = expires_ns, }
     Invitation = Invitation { invitation, url, share, }
     Peer = Peer { name, url, fingerprint, known_as, offers, problem, }
+    ChosenNode = ChooseNodeResponse { acts_as, }
     ZoneLocation = ZoneLocation { url, fingerprint, }
 }
 
@@ -36,5 +37,6 @@ requests! {
     JoinZone = JoinZoneRequest { invitation, path, peer, known_as, read_only, }
     ListPeers = ListPeersRequest { }
     ForgetPeer = ForgetPeerRequest { peer, }
+    ChooseNode = ChooseNodeRequest { node, }
     AnnounceMove = ZoneLocation { url, fingerprint, }
 }

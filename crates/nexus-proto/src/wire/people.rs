@@ -7,6 +7,9 @@ enumerations! {
 }
 
 messages! {
+    Offboarding = Offboarding { ended, owned, omitted, undecided, unreached, }
+    OffboardingItem = OffboardingItem { zone, description, }
+    AccessChange = AccessChange { sentences, }
     User = User { name, email, subject, rights, has_password, disabled, created = created_ns, deleted = deleted_ns, scim_name, }
     Agent = Agent { name, owner, title, description, capabilities, state, created = created_ns, seen = seen_ns, }
 }
@@ -17,6 +20,8 @@ requests! {
     UpdateUser = UpdateUserRequest { name, email, subject, rights, disabled, scim_name, }
     CreateScimToken = CreateScimTokenRequest { expires = expires_ns, }
     DeleteUser = DeleteUserRequest { name, }
+    OffboardUser = OffboardUserRequest { name, successor, dry_run, }
+    DescribeAccessChange = DescribeAccessChangeRequest { revision, }
     SetPassword = SetPasswordRequest { name, password, current, }
     SignIn = SignInRequest { user, password, }
     RegisterAgent = RegisterAgentRequest { name, owner, title, description, capabilities, }

@@ -86,7 +86,11 @@ impl Connection {
         let mut answer = answer.unwrap_or_else(|error| match error.kind() {
             Kind::Unavailable => {
                 self.closes.cancel();
-                reject_unhandled(protocol, &error)
+                let component = self.gateway.member.failed_component().as_str();
+                reject_unhandled(
+                    protocol,
+                    &error.with(nexus_api::FAILED_COMPONENT, component),
+                )
             }
             _ => protocol.refuse(error),
         });
@@ -106,17 +110,18 @@ impl Connection {
     #[compile_once]
     async fn probe(&self, request: Request) -> Response {
         let (gateway, path) = (&self.gateway, request.uri().path().to_owned());
-        let (root, is_drained) = (gateway.root.read().clone(), gateway.member.is_drained());
+        let obstacle = match (gateway.member.is_drained(), gateway.member.stands_aside()) {
+            (true, _) => Some(drained()),
+            (_, true) => Some(Error::unavailable(
+                "this member cannot reach the bucket; see `nexus doctor`",
+            )),
+            _ => None,
+        };
+        let root = gateway.root.read().clone();
         match root {
-            Some(root) if !is_drained => serve_in(&root, request, None).await,
+            Some(root) if obstacle.is_none() => serve_in(&root, request, None).await,
             _ => {
-                let ready = || {
-                    if is_drained {
-                        Err(drained())
-                    } else {
-                        gateway.health.check_ready()
-                    }
-                };
+                let ready = || obstacle.map_or_else(|| gateway.health.check_ready(), Err);
                 health::of_member(&path, ready, &gateway.common.metrics).await
             }
         }

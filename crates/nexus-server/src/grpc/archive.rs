@@ -51,7 +51,7 @@ pub(super) async fn export(
     let mut messages = request.into_inner();
     let first = messages.message().await.map_err(interrupted)?;
     let export = match first.and_then(|first| first.part) {
-        Some(Part::Begin(ExportBegin { secrets })) => ExportArchive::Whole { secrets },
+        Some(Part::Begin(ExportBegin { secrets, cut })) => ExportArchive::Whole { secrets, cut },
         Some(Part::Resume(resume)) => {
             ExportArchive::Rest(progress(resume)?, messages.map(names).boxed())
         }

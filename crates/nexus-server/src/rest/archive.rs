@@ -39,7 +39,9 @@ pub(super) async fn archive(
     Query(query): Query<ArchiveQuery>,
 ) -> Answer<Response> {
     let secrets = query.secrets;
-    let mut blocks = zone.call(ExportArchive::Whole { secrets }).await?;
+    let mut blocks = zone
+        .call(ExportArchive::Whole { secrets, cut: None })
+        .await?;
     // Wait for the first block, so that an immediate failure is an error response and not a
     // truncated body.
     let first = blocks.try_next().await?;

@@ -24,7 +24,7 @@ async fn export(server: &Server, key: String, parts: Vec<Part>) -> Result<Vec<u8
 }
 
 fn begin() -> Part {
-    Part::Begin(ExportBegin { secrets: false })
+    Part::Begin(ExportBegin::default())
 }
 
 fn names(names: Vec<Bytes>) -> Part {

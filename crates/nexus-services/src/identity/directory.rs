@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use nexus_api::path::shown;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -23,6 +24,9 @@ use crate::task::run_to_completion;
 const GROUP_PREFIX: &str = "scim-";
 const NAME_BYTES_MAX: usize = 100;
 
+/// Is called with the name of a user who has left or returned. Its error fails the request.
+pub type AccountListener = dyn Fn(String) -> BoxFuture<'static, Result<()>> + Send + Sync;
+
 /// Exclusive access to the users and groups that an external directory manages.
 ///
 /// # Cancel safety
@@ -33,6 +37,7 @@ pub struct Directory {
     people: People,
     shares: Arc<Shares>,
     who: Context,
+    listener: Option<Arc<AccountListener>>,
     _turn: Arc<OwnedMutexGuard<()>>,
 }
 
@@ -109,8 +114,25 @@ impl Directory {
             people,
             shares,
             who,
+            listener: None,
             _turn,
         })
+    }
+
+    /// Reports departures and returns to `listener`, also when a request is repeated.
+    #[must_use]
+    pub fn with_listener(self, listener: Arc<AccountListener>) -> Self {
+        Self {
+            listener: Some(listener),
+            ..self
+        }
+    }
+
+    async fn notify(&self, name: &str) -> Result<()> {
+        match &self.listener {
+            Some(listener) => listener(name.to_owned()).await,
+            None => Ok(()),
+        }
     }
 
     /// Returns the current entries.
@@ -162,6 +184,9 @@ impl Directory {
                 ..
             } = &this;
             if kind == EntryKind::User {
+                // The entry stays until every zone is done, so that the directory can repeat the request.
+                people.offboard(who, &name).await?;
+                this.notify(&name).await?;
                 let now = people.now();
                 people
                     .change_user(who, &name, move |found| {
@@ -221,6 +246,7 @@ impl Directory {
 
     async fn save_user(&self, name: &str, change: EntryChange) -> Result<()> {
         let (people, own) = (self.people.clone(), name.to_owned());
+        let was_disabled = people.roster.users.get(name).is_some_and(|it| it.disabled);
         let changed = self.people.change_user(&self.who, name, move |found| {
             let now = people.now().0;
             let user = match (found, change.name.is_some()) {
@@ -240,7 +266,12 @@ impl Directory {
             let user = with_attributes(user, change.attributes, now);
             check_address(&people, &own, &user).map(|()| user)
         });
-        changed.await.map(drop)
+        let user = changed.await?;
+        let is_deactivated = user.has_left && user.profile().is_some_and(|it| it.is_inactive);
+        if is_deactivated || was_disabled && !user.disabled {
+            self.notify(name).await?;
+        }
+        Ok(())
     }
 
     async fn save_group(&self, name: &str, change: EntryChange) -> Result<()> {

@@ -1,22 +1,25 @@
 //! Carries the revocations of a zone over to the restored zone that replaces it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use nexus_kernel::{Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Expect, Settings};
 
+use super::departures::Standing;
+use super::roster::Account;
 use super::storage::KeyStorage;
 use super::store::read_all;
 use crate::links::Link;
 use crate::register::Register;
 
 /// The ids of a zone's keys and public links that are not revoked. Logins and delegations are keys
-/// too.
+/// too. It also knows which users are locked out.
 pub struct InForce {
     keys: BTreeSet<String>,
     links: BTreeSet<String>,
+    users: Arc<BTreeMap<String, Arc<Account>>>,
 }
 
 #[compile_once]
@@ -33,11 +36,12 @@ impl InForce {
         Ok(Self {
             keys: keys.into_keys().collect(),
             links: links.keys().cloned().collect(),
+            users: Register::<Account>::open(&**settings).await?.all(),
         })
     }
 
     /// Revokes all other keys and links in a zone that is not being served yet, including its last
-    /// admin key.
+    /// admin key, and locks the same users out.
     ///
     /// # Errors
     ///
@@ -56,6 +60,19 @@ impl InForce {
         for id in links.all().keys() {
             if !self.links.contains(id) {
                 links.remove(&system, id).await?;
+            }
+        }
+        let users = Register::<Account>::open(&**settings).await?;
+        for (name, present) in self.users.iter() {
+            // A user may have had only keys at the time of the backup.
+            let implied = || Account {
+                rights: present.rights,
+                created: present.created,
+                ..Account::default()
+            };
+            let restored = users.get(name).map_or_else(implied, Arc::unwrap_or_clone);
+            if let Some(account) = Standing::of(present).imposed_on(&restored) {
+                users.put(&system, name, || Ok(account)).await?;
             }
         }
         Ok(())

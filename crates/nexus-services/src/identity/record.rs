@@ -17,6 +17,9 @@ pub(super) struct Record {
     /// Present if the key is an OAuth grant.
     pub(super) grant: Option<Box<Grant>>,
     pub(super) is_for_scim: bool,
+    /// The fingerprint of the master key that an S3 credential needs, which is empty if it needs none.
+    /// Earlier releases did not store it.
+    pub(super) master: Option<String>,
 }
 
 /// The names that mark a delegated key as a browser's login or as a sign-in link. No other delegated
@@ -61,6 +64,8 @@ struct Message {
     grant: Option<Grant>,
     #[prost(bool, tag = "21")]
     is_for_scim: bool,
+    #[prost(string, optional, tag = "25")]
+    master: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -72,6 +77,15 @@ struct RateMessage {
 }
 
 impl Record {
+    /// Makes a new key a delegation of another, if there is one.
+    pub(super) fn set_parent(&mut self, key_id: Option<String>) {
+        // The suffix prevents a caller from impersonating another user's agent by delegating to its name.
+        if key_id.is_some() {
+            self.info.id = format!("{}~{}", self.info.id, self.info.key_id);
+        }
+        self.info.delegated_by = key_id;
+    }
+
     /// Returns whether this is a delegated key with this name.
     pub(super) fn is_marked(&self, name: &str) -> bool {
         self.info.delegated_by.is_some() && self.info.name == name
@@ -124,6 +138,7 @@ impl Record {
         let message = Message {
             version: VERSION,
             is_for_scim: self.is_for_scim,
+            master: self.master.clone(),
             grant: self.grant.as_deref().cloned(),
             hash: Bytes::copy_from_slice(self.hash.as_bytes()),
             name: info.name.clone(),
@@ -190,6 +205,7 @@ impl Record {
             hash,
             grant,
             is_for_scim: message.is_for_scim,
+            master: message.master,
         })
     }
 }

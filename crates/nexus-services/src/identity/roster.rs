@@ -38,6 +38,12 @@ pub(super) struct Account {
     /// How often the account has been deleted, or deactivated by the directory. Links created
     /// before that stay invalid.
     pub deletions: u32,
+    /// Whether the credentials were ended, and the account has not been enabled since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_left: bool,
+    /// When `has_left` became true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_at: Option<i64>,
     /// Present if an external directory manages the account, or once did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<Box<Profile>>,
@@ -62,7 +68,7 @@ impl Account {
 
     /// Removes the password. Storing the account then also ends its keys and links.
     pub(super) fn end_credentials(&mut self) {
-        self.password = None;
+        (self.password, self.has_left) = (None, true);
         self.deletions = self.deletions.saturating_add(1);
     }
 
@@ -139,6 +145,16 @@ impl Roster {
         agent.map_or(Some(Rights::Admin), |agent| {
             self.ceiling_of_user(&agent.owner)
                 .filter(|_| agent.suspended_by.is_none())
+        })
+    }
+
+    /// Returns whether a key is that of a user or of one of their agents, or was delegated from one.
+    pub(super) fn acts_for(&self, table: &Table, key: &Stored, user: &str) -> bool {
+        chain(table, key).any(|link| {
+            is_of_user(&link.record.info, user)
+                || self
+                    .agent_of(table, link)
+                    .is_some_and(|(_, agent)| agent.owner == user)
         })
     }
 

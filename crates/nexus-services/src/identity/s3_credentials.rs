@@ -8,17 +8,18 @@
 use std::sync::Arc;
 
 use hex::FromHex;
-use nexus_api::{CreateS3Credential, ROOT_ZONE, S3_CREDENTIAL_NAME, S3Credential};
+use nexus_api::{CreateS3Credential, HealthProblem, ROOT_ZONE, S3_CREDENTIAL_NAME, S3Credential};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, CreatedKey, KeyInfo, NewKey, Principal};
 
 use super::delegation::{ended, issued_by_holder};
+use super::record::Record;
 use super::secret::{Secret, is_key_id, with_zone};
 use super::store::{KeyStore, Stored};
 use super::{BEARER, People};
 use crate::task::run_to_completion;
-use crate::vault::Vault;
+use crate::vault::{Vault, lacking_master_key};
 
 const MARK: &str = "NX";
 const ID_LENGTH: usize = 12;
@@ -57,7 +58,10 @@ impl People {
         vault: &Vault,
     ) -> Result<S3Credential> {
         let (store, who) = (Arc::clone(&self.keys.store), who.clone());
-        let made = run_to_completion(async move { create(&store, &who, request).await }).await?;
+        let fingerprint = vault.fingerprints().into_iter().next().unwrap_or_default();
+        let made =
+            run_to_completion(async move { create(&store, &who, request, fingerprint).await })
+                .await?;
         let secret = Secret::parse(&made.secret).expect("a new secret is well-formed");
         let bits = secret.random_bits().expect("a new secret is well-formed");
         let master = masters(vault).next().unwrap_or_default();
@@ -72,6 +76,22 @@ impl People {
             expires: made.info.expires,
             key_id: made.info.key_id,
         })
+    }
+
+    /// Reports the valid S3 credentials whose master key the node lacks.
+    #[must_use]
+    pub fn s3_problems(&self, vault: &Vault) -> Vec<HealthProblem> {
+        let (store, known) = (&self.keys.store, vault.fingerprints());
+        let (table, outcomes) = (store.table.load(), store.s3_outcomes.lock().clone());
+        let broken = table.iter().filter(|(id, key)| {
+            let lacks_master = match &key.record.master {
+                Some(master) => !master.is_empty() && !known.contains(master),
+                None => outcomes.get(*id) == Some(&false),
+            };
+            lacks_master && store.bearer(&table, key).is_some()
+        });
+        let ids = Vec::from_iter(broken.map(|(id, _)| id.as_str()));
+        lacking_master_key("S3 credentials", &ids, "revoke them, and create new ones")
     }
 
     /// Looks up an access key id. Returns `Unauthenticated` unless its credential is valid.
@@ -91,14 +111,18 @@ impl People {
         let (info, hash) = (&key.record.info, &key.record.hash);
         let bits = masters(vault)
             .map(|master| mask(masked, &master, hash))
-            .find(|bits| Secret::from_parts(key_id, bits).hash() == *hash)
-            .ok_or_else(|| {
-                Error::unauthenticated(
-                    "the access key id is mistyped, or was created with a master key that this node \
+            .find(|bits| Secret::from_parts(key_id, bits).hash() == *hash);
+        if key.record.master.is_none() {
+            let mut outcomes = self.keys.store.s3_outcomes.lock();
+            *outcomes.entry(key_id.to_owned()).or_default() |= bits.is_some();
+        }
+        let bits = bits.ok_or_else(|| {
+            Error::unauthenticated(
+                "the access key id is mistyped, or was created with a master key that this node \
                      lacks; check the setting `master_key`, or run `nexus s3 credentials`",
-                )
-                .with("key", key_id)
-            })?;
+            )
+            .with("key", key_id)
+        })?;
         let principal = self.keys.store.bearer(&table, key).ok_or_else(|| {
             let holder = info.id.rsplit_once('~').map_or(&*info.id, |it| it.0);
             refusal().because(
@@ -121,6 +145,7 @@ async fn create(
     store: &KeyStore,
     context: &Context,
     request: CreateS3Credential,
+    master: String,
 ) -> Result<CreatedKey> {
     let name = name_for(request.session.as_deref())?;
     let (changing, who) = (store.changing(context).await?, &context.principal);
@@ -134,7 +159,11 @@ async fn create(
         prefix: who.prefix.clone(),
         expires: who.expires.into_iter().chain(request.expires).min(),
     };
-    store.make(&changing, new, who.key_id.clone()).await
+    let adjust = |record: &mut Record| {
+        record.set_parent(who.key_id.clone());
+        record.master = Some(master);
+    };
+    store.make_with(&changing, new, adjust).await
 }
 
 /// Checks that the caller has a key in this zone, and room for another credential.

@@ -43,14 +43,25 @@ pub(super) struct KeyStore {
     /// `None` if the settings store provides no service rows.
     pub(super) roster: Option<Arc<Roster>>,
     pub(super) table: ArcSwap<Table>,
+    /// For each S3 credential without [`Record::master`] that was used, whether a master key has ever fitted.
+    pub(super) s3_outcomes: parking_lot::Mutex<BTreeMap<String, bool>>,
     /// Held during every change, so that limits and the last-admin-key rule are checked against
     /// current state.
     changes: Mutex<()>,
 }
 
+/// Whether a change may leave the zone without an admin key.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum LastAdmin {
+    Stays,
+    /// An administrator of the root zone can create another.
+    MayGo,
+}
+
 /// Proof that a caller holds the `changes` lock.
 pub(super) struct ChangeLock<'a> {
     who: &'a Context,
+    pub(super) last_admin: LastAdmin,
     _turn: MutexGuard<'a, ()>,
 }
 
@@ -67,6 +78,7 @@ impl KeyStore {
             parts,
             storage,
             table: ArcSwap::from_pointee(table),
+            s3_outcomes: parking_lot::Mutex::default(),
             changes: Mutex::new(()),
         });
         if let KeyStorage::Rows(rows) = &store.storage {
@@ -170,7 +182,11 @@ impl KeyStore {
     pub(super) async fn changing<'a>(&'a self, who: &'a Context) -> Result<ChangeLock<'a>> {
         let _turn = self.changes.lock().await;
         self.check_in_force(&who.principal)?;
-        Ok(ChangeLock { who, _turn })
+        Ok(ChangeLock {
+            who,
+            last_admin: LastAdmin::Stays,
+            _turn,
+        })
     }
 
     pub(super) async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
@@ -257,14 +273,7 @@ impl KeyStore {
         new: NewKey,
         delegated_by: Option<String>,
     ) -> Result<CreatedKey> {
-        let adjust = |record: &mut Record| {
-            // The suffix prevents a caller from impersonating another user's agent by delegating to
-            // its name.
-            if delegated_by.is_some() {
-                record.info.id = format!("{}~{}", record.info.id, record.info.key_id);
-            }
-            record.info.delegated_by = delegated_by;
-        };
+        let adjust = |record: &mut Record| record.set_parent(delegated_by);
         self.make_with(changing, new, adjust).await
     }
 
@@ -301,6 +310,7 @@ impl KeyStore {
             hash: secret.hash(),
             grant: None,
             is_for_scim: false,
+            master: None,
         };
         adjust(&mut record);
         let info = record.info.clone();
@@ -363,7 +373,10 @@ impl KeyStore {
         before: &Stored,
         after: Record,
     ) -> Result<KeyInfo> {
-        if before.record.is_lasting_admin() && !after.is_lasting_admin() {
+        if changing.last_admin == LastAdmin::Stays
+            && before.record.is_lasting_admin()
+            && !after.is_lasting_admin()
+        {
             self.check_other_admin(|key| key.key_id == after.info.key_id)
                 .map_err(|error| error.with("key", &after.info.key_id))?;
         }

@@ -10,6 +10,7 @@ use nexus_service_api::{Context, PrincipalKind, Revocation, Rights};
 
 use super::roster::{Account, is_of_user};
 use super::sessions::is_from_sign_in;
+use super::store::LastAdmin;
 use super::{FIRST_ADMIN, People, rules};
 use crate::profile::{EntryKind, Profile};
 use crate::task::run_to_completion;
@@ -65,8 +66,11 @@ impl People {
         self.keys.permit(who).await?;
         let name = bare(&ask.name).to_owned();
         let handover = ask.scim_name.clone().map(|it| (it, self.new_profile()));
+        let implied = self
+            .implied_account(&name)
+            .filter(|_| ask.disabled == Some(true));
         let changed = self.change_user(who, &name, move |found| {
-            let mut user = found?;
+            let mut user = found.or_else(|missing| implied.ok_or(missing))?;
             if ask.email.is_some() {
                 user.email = email(ask.email)?;
             }
@@ -89,7 +93,9 @@ impl People {
     pub async fn delete_user(&self, who: &Context, name: &str) -> Result<User> {
         self.keys.permit(who).await?;
         let (name, now) = (bare(name), self.now());
-        let changed = self.change_user(who, name, move |found| Ok(found?.deleted_at(now)));
+        let known = self.account(name);
+        let changed =
+            self.change_user(who, name, move |found| Ok(found.or(known)?.deleted_at(now)));
         Ok(describe(name, &*changed.await?))
     }
 
@@ -132,21 +138,40 @@ impl People {
         name: &str,
         change: impl FnOnce(Result<Account>) -> Result<Account> + Send + 'static,
     ) -> Result<Arc<Account>> {
+        self.store_account(who, name, LastAdmin::Stays, change)
+            .await
+    }
+
+    pub(super) async fn store_account(
+        &self,
+        who: &Context,
+        name: &str,
+        last_admin: LastAdmin,
+        change: impl FnOnce(Result<Account>) -> Result<Account> + Send + 'static,
+    ) -> Result<Arc<Account>> {
         let (people, who, name) = (self.clone(), who.clone(), name.to_owned());
         run_to_completion(async move {
             let (store, users) = (&people.keys.store, &people.roster.users);
-            let changing = store.changing(&who).await?;
+            let mut changing = store.changing(&who).await?;
+            changing.last_admin = last_admin;
             let before = users.get(&name).unwrap_or_default();
             let mut after = change(users.find(&name).map(Arc::unwrap_or_clone))?;
+            after.has_left &= after.ceiling().is_none();
+            let left_at = before.left_at.or(before.deleted);
+            after.left_at = after
+                .has_left
+                .then(|| left_at.unwrap_or_else(|| people.now().0));
             people.check_account(&name, &after)?;
+            if last_admin == LastAdmin::Stays && after.ceiling() != Some(Rights::Admin) {
+                people.check_dispensable(&name)?;
+            }
             let is_rebound = before.subject.is_some() && after.subject != before.subject;
             let (signs_out, is_deleted) = (
                 is_rebound || after.password != before.password,
                 after.deleted.is_some() || after.deletions != before.deletions,
             );
-            let ends_agents = is_deleted && before.profile().is_some();
             let ended = store.revoke_all(&changing, 0, |table, key| {
-                let agent = people.roster.agent_of(table, key).filter(|_| ends_agents);
+                let agent = people.roster.agent_of(table, key).filter(|_| is_deleted);
                 let key = &key.record.info;
                 is_of_user(key, &name) && (is_deleted || signs_out && is_from_sign_in(key))
                     || agent.is_some_and(|(_, agent)| agent.owner == name)
@@ -165,6 +190,29 @@ impl People {
             stored
         })
         .await
+    }
+
+    /// Returns a user's stored or [implied](Self::implied_account) account.
+    pub(super) fn account(&self, name: &str) -> Result<Account> {
+        let stored = self.roster.users.find(name).map(Arc::unwrap_or_clone);
+        stored.or_else(|missing| self.implied_account(name).ok_or(missing))
+    }
+
+    /// Returns an account for a user who has only keys. It limits none of them.
+    fn implied_account(&self, name: &str) -> Option<Account> {
+        let table = self.keys.store.table.load();
+        let theirs = table
+            .values()
+            .filter(|key| self.roster.acts_for(&table, key, name));
+        let keys = Vec::from_iter(theirs.map(|key| &key.record.info));
+        let valid = keys.iter().filter(|key| key.revoked.is_none());
+        Some(Account {
+            rights: valid
+                .map(|key| key.rights)
+                .fold(Rights::ReadWrite, Ord::max),
+            created: keys.iter().map(|key| key.created.0).min()?,
+            ..Account::default()
+        })
     }
 
     pub(super) fn new_profile(&self) -> Profile {
@@ -200,14 +248,24 @@ impl People {
                 .with("user", shown(other)));
             }
         }
-        if account.ceiling() == Some(Rights::Admin) {
-            return Ok(());
-        }
+        Ok(())
+    }
+
+    /// Fails unless the zone can be administered without this user.
+    pub(super) fn check_dispensable(&self, name: &str) -> Result<()> {
         if name == FIRST_ADMIN {
             return Err(Error::conflict(
                 "the user `admin` must remain an administrator so that access can be \
                  recovered; give it admin rights, and revoke its keys to lock it out",
             ));
+        }
+        self.check_not_last_admin(name)
+    }
+
+    pub(super) fn check_not_last_admin(&self, name: &str) -> Result<()> {
+        // A departure or a restore may already have ended the last admin key.
+        if self.keys.store.check_other_admin(|_| false).is_err() {
+            return Ok(());
         }
         self.keys.store.check_other_admin(|key| match key.kind {
             PrincipalKind::Agent => self
@@ -221,7 +279,7 @@ impl People {
 }
 
 /// Disables an account, or enables it and reverses its deletion.
-fn set_disabled(user: &mut Account, disabled: bool) -> Result<()> {
+pub(super) fn set_disabled(user: &mut Account, disabled: bool) -> Result<()> {
     if let Some(profile) = user.profile.as_mut().filter(|it| it.is_inactive) {
         if !disabled {
             return Err(Error::conflict(

@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use nexus_api::RecordsStatus;
+use nexus_api::{Component, HealthProblem, RecordsStatus};
 use nexus_kernel::{Error, Kind, Result, Revision};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
@@ -133,6 +133,18 @@ impl Progress {
             lag_ms: u64::try_from(state.lag().as_millis()).unwrap_or(u64::MAX),
             problem: state.failure.as_ref().map(|failure| failure.text.clone()),
         }
+    }
+
+    pub(super) fn problem(&self) -> Option<HealthProblem> {
+        let state = self.state.borrow();
+        Some(HealthProblem::new(
+            Component::Records,
+            format!(
+                "The SQL tables in the records database cannot be updated: {}",
+                state.failure.as_ref()?.text
+            ),
+            "nexus records wait    # after you have repaired the database in `record_store`",
+        ))
     }
 
     pub(super) fn figures(&self) -> RecordsFigures {

@@ -280,7 +280,7 @@ impl Shares {
     /// Returns whether `actor` owns a file by having created it. Where nothing is restricted, users
     /// own what they create. In another user's restricted directory they do not, or an editor could
     /// take over part of it. Agents, and guests from other clusters, own only what they are given.
-    fn owns_as_creator(&self, place: &Place, actor: &str) -> Result<bool> {
+    pub(super) fn owns_as_creator(&self, place: &Place, actor: &str) -> Result<bool> {
         let is_person = actor.starts_with(PrincipalKind::User.as_str());
         Ok(is_person
             && !actor.contains(&format!("@{}", guest::PEER))

@@ -214,6 +214,15 @@ impl Shares {
                 || above_group(path).is_some_and(has_root_name))
     }
 
+    /// Returns whether a path is that of a personal directory.
+    pub(super) async fn is_personal(&self, path: &str) -> Result<bool> {
+        let path = self.in_tree(path);
+        match (&self.personal, Directory::at(&path)) {
+            (Some(personal), Some(directory)) => self.is_root(personal, directory.root).await,
+            _ => Ok(false),
+        }
+    }
+
     /// Returns whether the caller may do this without a role. Callers may create their own
     /// directory in `/memories` or `/trajectories`, and a registered agent may use its user's
     /// directory.

@@ -23,7 +23,7 @@ pub(super) const RELATIONS: Service = Service {
 };
 /// The name of the row that holds the zone's own schema definitions. No relationship can have this
 /// name.
-const SCHEMA: &str = "schema";
+pub(super) const SCHEMA: &str = "schema";
 /// The number of rows that are read at a time.
 const PAGE: usize = 1_000;
 /// The maximum number of relationships, which takes about a gigabyte of memory.
@@ -31,7 +31,7 @@ const RELATIONSHIPS_MAX: usize = 10_000_000;
 
 #[derive(nexus_macros::SendSync)]
 pub(super) struct RelationStore {
-    rows: Arc<dyn ServiceRows>,
+    pub(super) rows: Arc<dyn ServiceRows>,
     index: RwLock<Files>,
     /// Set when the outcome of a commit is unknown, so that memory may differ from storage.
     in_doubt: AtomicBool,

@@ -32,6 +32,10 @@ const fn placeholder(point: u64, index: usize) -> u64 {
     inside(point) - ((index as u64) << 40)
 }
 
+pub(super) const fn is_placeholder(inode: u64) -> bool {
+    inode & INSIDE >= placeholder(0, PLACEHOLDERS_MAX - 1)
+}
+
 pub(super) fn is_barrier(tuple: &Tuple) -> bool {
     [STOP, Role::Denied.as_str()].contains(&&*tuple.relation)
 }
@@ -143,6 +147,14 @@ impl Shares {
     pub async fn roles_from_split(&self) -> Result<Vec<String>> {
         let mut tuples = self.roles_on(ROOT).await?;
         tuples.retain(|tuple| tuple.relation == STOP || holder_of(tuple).is_some());
+        Ok(texts_of(tuples))
+    }
+
+    /// Returns the roles on an inode that a mount in the zone `holder` gives to administrators.
+    pub async fn roles_from_mount(&self, inode: u64, holder: &str) -> Result<Vec<String>> {
+        let admins = [holder, nexus_api::ROOT_ZONE].map(|zone| Some((zone, guest::ADMINS)));
+        let mut tuples = self.roles_on(inode).await?;
+        tuples.retain(|tuple| admins.iter().any(|it| *it == holder_of(tuple)));
         Ok(texts_of(tuples))
     }
 
@@ -274,7 +286,7 @@ impl Shares {
 
     /// Like `Places::way_to`, for an inode that may be a placeholder.
     pub(super) async fn way_to_grant(&self, inode: u64) -> Result<Option<(String, Vec<u64>)>> {
-        if inode & INSIDE < placeholder(0, PLACEHOLDERS_MAX - 1) {
+        if !is_placeholder(inode) {
             return self.places.way_to(inode).await;
         }
         let way = self.places.way_to(inode & !INSIDE).await?;

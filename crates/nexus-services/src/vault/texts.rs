@@ -63,14 +63,14 @@ impl Vault {
     /// Returns whether the node has a master key.
     #[must_use]
     pub fn can_seal(&self) -> bool {
-        !self.masters.0.is_empty()
+        !self.masters.all().is_empty()
     }
 
     /// Encrypts a text so that it can be decrypted only for the same `purpose`. Returns `None` if
     /// there is no master key.
     #[must_use]
     pub fn seal_text(&self, purpose: &str, text: &str) -> Option<SealedText> {
-        let master = self.masters.0.first()?;
+        let master = self.masters.all().first()?;
         Some(SealedText {
             master: fingerprint(master),
             sealed: self.seal(master, purpose, text.as_bytes()),
@@ -80,13 +80,13 @@ impl Vault {
     /// Returns whether the text was encrypted with the first master key rather than an older one.
     #[must_use]
     pub fn is_current(&self, text: &SealedText) -> bool {
-        let first = self.masters.0.first();
+        let first = self.masters.all().first();
         first.is_some_and(|first| fingerprint(first) == text.master)
     }
 
     /// Decrypts a text. Returns `Unavailable` if its master key is missing.
     pub fn open_text(&self, purpose: &str, text: &SealedText) -> Result<String> {
-        let mut masters = self.masters.0.iter();
+        let mut masters = self.masters.all().iter();
         let master = masters.find(|key| fingerprint(key) == text.master);
         let master = master.ok_or_else(|| {
             Error::unavailable(

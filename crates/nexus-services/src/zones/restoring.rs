@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use nexus_api::{ImportZone, Quota, ROOT_ZONE};
 use nexus_kernel::{Error, Result};
-use nexus_service_api::Context;
+use nexus_service_api::{Context, PrincipalKind};
 
 use super::{ListedZone, ZoneList, changed, check_name};
 
@@ -69,6 +69,8 @@ impl ZoneList {
                 bucket: staged.bucket.clone(),
                 voter: staged.voter,
                 holder: staged.holder,
+                // The node itself only copies the present state of a zone.
+                restored: (who.principal.kind != PrincipalKind::System).then_some(staged.created),
                 site: old
                     .as_deref()
                     .filter(|it| !it.destroyed)

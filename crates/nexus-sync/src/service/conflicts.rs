@@ -5,7 +5,7 @@ use nexus_fs::objects::DESCRIPTION_KEY;
 use nexus_fs::{At, Etag, Precondition, Session, WriteOptions, is_within, normalize};
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
 use nexus_service_api::Action;
-use nexus_tree::caller::Caller;
+use nexus_tree::caller::{Caller, ContentRead, ReadKind};
 use nexus_tree::resolve::resolve;
 
 use super::Site;
@@ -161,9 +161,6 @@ impl Site {
         };
         if let Some(to) = &request.restore_to {
             self.permitted(files, Action::Read, &path).await?;
-            self.caller(files)
-                .intercept_read(&path, loser.value.size)
-                .await?;
             let replaces = normalize(to)? == normalize(&request.path)?;
             self.restore(files, &path, loser, (to, replaces)).await?;
         }
@@ -187,6 +184,12 @@ impl Site {
             .find(&loser.source(path, 0))
             .await?
             .ok_or_else(|| gone(path))?;
+        let place = resolve(&self.store.view(), path, false).await?;
+        let read = ContentRead {
+            to: Some(to),
+            ..ContentRead::of_file(ReadKind::Copy, path, &place.chain, &record)
+        };
+        self.caller(files).admit_read(read).await?;
         let (store, is_link) = (&self.store.tree.content, loser.value.kind == SYMLINK);
         if replaces
             && (is_link || files.lstat(path, At::Latest).await?.kind != nexus_fs::FileKind::File)

@@ -156,6 +156,7 @@ impl ObjectStore for FaultyObjectStore {
         after: Option<&ObjectKey>,
         limit: usize,
     ) -> Result<ObjectPage>;
+    async fn purge(&self, key: &ObjectKey) -> Result<()>;
     async fn scrub(&self) -> Result<Vec<String>>;
 }
 

@@ -1,36 +1,23 @@
-//! Passes a caller's reads to the zone's interceptor, and describes operations for it.
+//! Finds the interceptor of a caller, and describes operations for it.
 
 use std::sync::Arc;
 
-use nexus_kernel::Result;
 use nexus_service_api::{Context, HookCall, PrincipalKind};
 
 use super::Caller;
 use crate::intercept::{Intent, Interceptor};
 
-#[nexus_macros::declare_send]
 impl Caller {
     /// Returns the interceptor for this caller's operations. The node's own maintenance is not
     /// intercepted.
     pub fn interceptor(&self, for_reads: bool) -> Option<&Arc<dyn Interceptor>> {
         let interceptor = self.tree.interceptor.get()?;
-        (interceptor.is_listening(for_reads)
-            && !is_maintenance(&self.context)
-            && !self.is_another_site())
-        .then_some(interceptor)
+        (interceptor.is_listening(for_reads) && !self.is_internal()).then_some(interceptor)
     }
 
-    /// Calls the interceptor's `before` and `after` methods for an authorised read.
-    pub async fn intercept_read(&self, path: &str, size: u64) -> Result<()> {
-        let Some(interceptor) = self.interceptor(true) else {
-            return Ok(());
-        };
-        let intent = self.intent("read", path, size);
-        if interceptor.has_a_say(&intent) {
-            interceptor.before(intent.clone()).await?;
-        }
-        interceptor.after(intent);
-        Ok(())
+    /// Returns whether this is the node's own work, or repeats what another site has accepted.
+    pub(super) fn is_internal(&self) -> bool {
+        is_maintenance(&self.context) || self.is_another_site()
     }
 
     pub(crate) fn intent(&self, action: &'static str, path: &str, size: u64) -> Intent {

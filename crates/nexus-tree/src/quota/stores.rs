@@ -240,6 +240,7 @@ impl ObjectStore for MeteredObjects {
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>>;
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta>;
     async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>>;
+    async fn purge(&self, key: &ObjectKey) -> Result<()>;
     async fn list(
         &self,
         prefix: &str,

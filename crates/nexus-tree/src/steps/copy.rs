@@ -6,6 +6,7 @@ use nexus_service_api::Action;
 use super::helpers::Slot;
 use super::make::create_directory;
 use super::write;
+use crate::caller::ReadKind;
 use crate::content::Stored;
 use crate::errors::{exists, is_a_directory, not_a_directory};
 use crate::log::ChangeKind;
@@ -51,6 +52,7 @@ pub(super) async fn copy(
             .with("from", source.path)
             .with("to", target.path));
     }
+    tx.admit_transfer(ReadKind::Copy, &source, &target).await?;
     tx.warn_of_copy(&source, &target).await;
     let slot = match target.end {
         End::Blocked | End::Circle | End::Mount => return Err(target.obstacle()),

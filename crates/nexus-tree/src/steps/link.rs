@@ -5,6 +5,7 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::Action;
 
 use super::helpers::Slot;
+use crate::caller::ReadKind;
 use crate::errors::{exists, is_a_directory};
 use crate::etag::Etag;
 use crate::log::ChangeKind;
@@ -80,6 +81,8 @@ pub(super) async fn hard_link_of(
         return Err(is_a_directory(&source.path));
     }
     let Slot { parent, name } = free_slot(tx, place).await?;
+    tx.admit_transfer(ReadKind::HardLink, &source, place)
+        .await?;
     tx.warn_of_new_name(&source, place).await;
     let now = tx.now.0;
     let record = tx.inode_mut(dentry.ino).await?;

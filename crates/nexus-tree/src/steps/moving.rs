@@ -156,10 +156,11 @@ async fn check_unbound(tx: &Tx<'_>, ino: u64, path: &str) -> Result<()> {
     let rows: [Bytes; 2] = [keys::workspace(ino), keys::numbered_snapshot(ino, 0)];
     if is_forked(ino)
         || !tx.tree().quotas_of(ino).is_empty()
+        || tx.tree().reads.rule(ino).is_some_and(|it| !it.stopped)
         || tx.get_many(&rows).await?.iter().any(Option::is_some)
     {
-        let message = "a fork, a workspace and a directory with a quota or snapshots cannot be \
-                       renamed to another zone; move the entries in it instead";
+        let message = "a fork, a workspace and a directory with a quota, snapshots or a record of \
+                       reads cannot be renamed to another zone; move the entries in it instead";
         return Err(refusal(message, path));
     }
     Ok(())

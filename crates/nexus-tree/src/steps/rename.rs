@@ -5,6 +5,7 @@ use nexus_service_api::Action;
 
 use super::helpers::Slot;
 use super::remove::{is_empty, remove_empty, unlink};
+use crate::caller::ReadKind;
 use crate::errors::{exists, is_a_directory, not_a_directory};
 use crate::log::ChangeKind;
 use crate::records::{DentryRecord, kind_of};
@@ -57,6 +58,7 @@ pub(super) async fn rename_place(
         End::Blocked | End::Circle | End::Mount => return Err(target.obstacle()),
     };
     check_not_within(&moved, target)?;
+    tx.admit_transfer(ReadKind::Move, source, target).await?;
     tx.warn_of_new_name(source, target).await;
     tx.name(moved.parent, &moved.name).await?;
     match taken {
@@ -69,6 +71,7 @@ pub(super) async fn rename_place(
             tx.permit(Action::Delete, target).await?;
             tx.permit_below(Action::Delete, target).await?;
             check_not_within(&other, source)?;
+            tx.admit_transfer(ReadKind::Move, target, source).await?;
             tx.warn_of_new_name(target, source).await;
             exchange(tx, &moved, &other).await?;
         }

@@ -7,13 +7,58 @@ use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Result};
 
 use super::Tx;
+use crate::caller::{ContentRead, ReadKind};
 use crate::intercept::{Intent, Interceptor};
 use crate::log::{ChangeKind, Record};
 use crate::path;
 use crate::records::{ChangeRecord, place};
+use crate::resolve::ResolvedPath;
 use crate::types::objects::{DESCRIPTION_KEY, carry_description};
 
 impl Tx<'_> {
+    /// [Admits](crate::caller::Caller::admit_read) a step that makes contents readable at another path.
+    #[nexus_macros::compile_once]
+    pub async fn admit_transfer(
+        &mut self,
+        kind: ReadKind,
+        from: &ResolvedPath<'_>,
+        to: &ResolvedPath<'_>,
+    ) -> Result<()> {
+        let caller = self.caller;
+        if !caller.are_reads_observed() {
+            return Ok(());
+        }
+        let source = from.found()?;
+        if kind.keeps_inode() {
+            // A directory takes its own rule along, and replaces whatever is at the target.
+            let above = &to.chain[..to.chain.len() - usize::from(to.found().is_ok())];
+            let log = &caller.tree.reads;
+            if log.rule_on(&from.chain) == log.rule_on(&[above, &[source.ino]].concat()) {
+                return Ok(());
+            }
+        }
+        let file = match source.is_dir() {
+            true => None,
+            false => self.inode(source.ino).await?.cloned(),
+        };
+        let moved = self.inodes.iter().filter_map(|(ino, slot)| {
+            let ((before, _), now) = (slot.base.as_ref()?, slot.now.as_ref()?);
+            (now.is_dir() && before.parent != now.parent).then_some(*ino)
+        });
+        let moved: Vec<u64> = if source.is_dir() {
+            moved.collect()
+        } else {
+            Vec::new()
+        };
+        let read = ContentRead {
+            file: file.as_ref(),
+            to: Some(&to.path),
+            moved: &moved,
+            ..ContentRead::of_tree(kind, &from.path, &from.chain)
+        };
+        caller.admit_read(read).await
+    }
+
     /// Calls the interceptor before the commit. Returns the operations to report to it after the
     /// commit.
     pub(super) async fn intercept(

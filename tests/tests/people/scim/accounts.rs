@@ -48,11 +48,18 @@ fn deactivation_ends_every_credential_for_good() {
             assert_eq!(answer.status == 200, expected, "{}", answer.text());
         }
     };
+    let eng = node.cli_with(&ok(&admin, "zones create eng"));
+    ok(&eng, "users add anna --email ann@example.org");
     works(&node, true);
     scim.replace(&ann, &json!({"active": false}));
+    assert!(ok(&eng, "users list").contains("disabled"));
     works(&node, false);
+    // A later request for the leaver spares whoever has been given the address since.
+    ok(&eng, "users set anna --email=");
+    ok(&eng, "users add heir --email ann@example.org");
     scim.patch(&ann, &json!([{"op": "remove", "path": "active"}]))
         .ok();
+    assert_eq!(ok(&eng, "users list").matches("disabled").count(), 1);
     refused(&admin, "users enable ann", "the directory has deactivated");
     node.kill();
 

@@ -151,6 +151,10 @@ async fn open_ahead(
 async fn open_if_small(call: &Call, ino: Ino) -> Option<Opened> {
     let stat = call.files.getattr(ino).await.ok();
     stat.filter(|stat| stat.size < u64::from(HEAD_BYTES_MAX))?;
+    // The record of reads must not show a file that no program has asked for.
+    if call.files.records_reads_of(ino).await.ok()? {
+        return None;
+    }
     open(call, ino, OpenMode::Read, HEAD_BYTES_MAX).await.ok()
 }
 

@@ -3,11 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
-use futures::{StreamExt, stream};
-use nexus_api::{BackupInfo, ImportZone, ListZones, RecordBackup, RestoreReport, ZoneInfo, ask};
+use futures::lock::Mutex;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_api::{
+    BackupInfo, CutZones, ImportZone, ListZones, RecordBackup, RestoreReport, ZoneCut, ZoneInCut,
+    ZoneInfo, ask,
+};
 use nexus_archive::{BlobName, Progress as Archived};
-use nexus_backup::{Contents, Repository, Source, SourceZone, ZoneBackup, check_is_local, is_url};
+use nexus_backup::{
+    Contents, Repository, Source, SourceZone, ZoneBackup, check_is_local, is_url, split_encryption,
+};
 use nexus_client::{At, ByteStream, Client, Error, ExportOptions, Kind, Result, Timestamp};
+use nexus_encryption::{KeySource, MasterKeys};
 
 use crate::transfer::Progress;
 use crate::{report, user_files};
@@ -18,8 +26,34 @@ pub(crate) fn local_path(argument: Option<&str>) -> Result<Option<PathBuf>> {
     let Some(path) = argument.filter(|name| !is_url(name)) else {
         return Ok(None);
     };
+    let (path, _) = split_encryption(path);
     check_is_local(path)?;
     user_files::expand(Path::new(path)).map(Some)
+}
+
+/// Opens the backups in the folder that an argument names, if it names one.
+pub(crate) async fn open(argument: Option<&str>, backs_up: bool) -> Result<Option<Repository>> {
+    let Some((argument, path)) = argument.zip(local_path(argument)?) else {
+        return Ok(None);
+    };
+    let masters = split_encryption(argument).1.then(master_keys).transpose()?;
+    Repository::open_folder(path, masters, backs_up)
+        .await
+        .map(Some)
+}
+
+/// Reads the keys that `NEXUS_MASTER_KEY` names. There are none unless it names a source.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "this is the command's configuration"
+)]
+fn master_keys() -> Result<MasterKeys> {
+    let source = match KeySource::parse(&std::env::var("NEXUS_MASTER_KEY").unwrap_or_default()) {
+        Some(KeySource::File(path)) => KeySource::File(user_files::expand(&path)?),
+        Some(source) => source,
+        None => return Ok(MasterKeys::default()),
+    };
+    source.read()?.parse()
 }
 
 pub(super) async fn back_up(
@@ -32,14 +66,34 @@ pub(super) async fn back_up(
             "this node is too old for backups; upgrade it, or use `nexus zones export`",
         )
     })?;
-    let source = Node { client, bar };
-    let made = folder.info(&Box::pin(folder.back_up(&source, now, None)).await?);
+    let source = Node {
+        client,
+        bar,
+        cut: Mutex::default(),
+    };
+    let made = match Box::pin(folder.back_up(&source, now, None)).await {
+        Ok(made) => folder.info(&made),
+        Err(error) => {
+            record_failure(client, folder.name().to_owned(), error.to_string()).await;
+            return Err(error);
+        }
+    };
     let backup = made.clone();
     if let Err(error) = client.call(ask!(RecordBackup { backup })).await {
         let warning = format!("the backup is finished, but the node did not record it: {error}");
         bar.aside(|| report::warn(&warning));
     }
     Ok(made)
+}
+
+/// Reports a failed backup to the node, if it answers. The caller shows the failure in any case.
+pub(super) async fn record_failure(client: &Client, destination: String, why: String) {
+    let problems = vec![why];
+    let backup = ask!(BackupInfo {
+        destination,
+        problems
+    });
+    drop(client.call(ask!(RecordBackup { backup })).await);
 }
 
 pub(super) async fn check(
@@ -79,6 +133,8 @@ pub(crate) async fn send(
 struct Node<'a> {
     client: &'a Client,
     bar: &'a Progress,
+    /// The stream of the latest cut. Its end tells the node that this program has gone.
+    cut: Mutex<Option<BoxStream<'static, Result<ZoneCut>>>>,
 }
 
 #[async_trait]
@@ -99,10 +155,29 @@ impl Source for Node<'_> {
         Ok([SourceZone::root()].into_iter().chain(others).collect())
     }
 
-    async fn export(&self, zone: &SourceZone) -> Result<ByteStream> {
+    async fn cut(&self, request: CutZones) -> Result<ZoneCut> {
+        let mut items = match self.client.stream(request).await {
+            Err(error) if error.kind() == Kind::Unsupported => {
+                let warning = "this node saves its zones one by one, so a change across zones may \
+                     be incomplete in the backup; upgrade the node";
+                self.bar.aside(|| report::warn(warning));
+                let names = self.zones().await?.into_iter().map(|zone| zone.name);
+                let zones = names.map(|name| ask!(ZoneInCut { name })).collect();
+                return Ok(ask!(ZoneCut { zones }));
+            }
+            items => items?,
+        };
+        let cut = items.try_next().await?;
+        *self.cut.lock().await = Some(items);
+        cut.ok_or_else(|| Error::unavailable("the node is stopping; back up again"))
+    }
+
+    async fn export(&self, zone: &SourceZone, cut: Option<String>) -> Result<ByteStream> {
         self.bar.say(&format!("backing up zone {}", zone.name));
         let client = self.client.in_zone(&zone.name)?;
-        client.export_zone(ExportOptions { secrets: true }).await
+        client
+            .export_cut(ExportOptions { secrets: true }, cut)
+            .await
     }
 
     async fn export_rest(

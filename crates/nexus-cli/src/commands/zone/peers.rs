@@ -4,8 +4,8 @@ use std::path::Path;
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    AnnounceMove, ForgetPeer, JoinReplica, JoinZone, ListPeers, ListZoneShares, Peer, Role,
-    ShareReplica, ShareZone, UnshareZone, ZoneShare, ask,
+    AnnounceMove, ChooseNode, ForgetPeer, JoinReplica, JoinZone, ListPeers, ListZoneShares, Peer,
+    Role, ShareReplica, ShareZone, UnshareZone, ZoneShare, ask,
 };
 use nexus_client::Result;
 
@@ -42,6 +42,11 @@ pub(super) enum Peers {
     Forget {
         /// The name of the peer
         peer: String,
+    },
+    /// Choose between two nodes that act as the same site or peer; the other one is refused
+    Choose {
+        /// The id of the node to accept, as `nexus doctor` shows it
+        node: String,
     },
     /// Tell peers that this zone is now served by another cluster
     Moved {
@@ -169,6 +174,12 @@ impl Peers {
                 return app.out.show_each(&[place], |place, _| match &place.url {
                     Some(url) => format!("peers are sent to {url}"),
                     None => "peers are served here".to_owned(),
+                });
+            }
+            Self::Choose { node } => {
+                let chosen = client.call(ask!(ChooseNode { node })).await?;
+                return app.out.show_each(&[chosen], |it, _| {
+                    format!("the node is accepted as {}", it.acts_as.join(", and as "))
                 });
             }
             Self::Unshare { share, peer } => client.call(ask!(UnshareZone { share, peer })).await?,

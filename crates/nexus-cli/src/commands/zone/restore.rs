@@ -2,9 +2,9 @@
 
 use clap::Args;
 use futures::TryStreamExt;
-use nexus_api::{ImportZone, RestoreReport, RestoreZone, StartImport, ask};
-use nexus_backup::Repository;
-use nexus_client::{Client, Error, Result};
+use nexus_api::{ImportZone, ListZones, RestoreReport, RestoreZone, StartImport, ask};
+use nexus_backup::check_is_local;
+use nexus_client::{At, Client, Error, Result};
 use tokio_util::io::ReaderStream;
 
 use super::{BUFFER_BYTES, open};
@@ -60,10 +60,10 @@ impl Restore {
         if restored.secrets {
             report::warn(match replaces {
                 true => {
-                    "roles, users and keys are as of the backup, so check them; keys and links that were revoked since stay revoked, unless the replaced zone was missing or could not be opened"
+                    "roles and keys are as of the backup, so check them; users who left stay locked out; other keys and links that were revoked since stay revoked, unless the replaced zone was missing or could not be opened"
                 }
                 false => {
-                    "roles, users, keys and links are as of the backup, including those that were revoked since; check them"
+                    "roles, keys and links are as of the backup, including those that were revoked since, so check them; users who left this node stay locked out"
                 }
             });
         } else {
@@ -110,12 +110,26 @@ impl Restore {
                 }))
                 .await;
         };
-        if path.is_dir() && !is_standard(&path) {
-            let backups = Repository::in_folder(path);
+        if path.is_dir()
+            && !is_standard(&path)
+            && let Some(backups) = folder::open(source.as_deref(), false).await?
+        {
             let (manifest, how) = (backups.find(id).await?, ask!(ImportZone { replace }));
+            if replace
+                && let Err(refusal) =
+                    manifest.check_may_replace(client.stat("/", At::default()).await?.created)
+                && client
+                    .call(ListZones::default())
+                    .await?
+                    .iter()
+                    .any(|zone| zone.name == name)
+            {
+                return Err(refusal);
+            }
             return folder::send(client, &backups, manifest.zone(&name)?, how).await;
         }
         let archive = ReaderStream::with_capacity(open(&path).await?, BUFFER_BYTES);
+        check_is_local(source.as_deref().unwrap_or_default())?;
         if id.is_some() {
             return Err(Error::invalid(
                 "an archive holds one state of a zone; leave out --backup, or name a folder with backups",

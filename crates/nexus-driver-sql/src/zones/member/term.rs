@@ -17,6 +17,7 @@ use crate::postgres::session::{self, Settings};
 use crate::zones::error::{failed, not_responding, position_in_use};
 use crate::zones::position::{PositionFile, begin_term};
 use crate::zones::readers::{Readers, identify_primary};
+use crate::zones::rollback::{Evidence, skip_if_in_doubt};
 use crate::zones::statement::query;
 use crate::zones::writer::Writer;
 use crate::zones::{ZoneDatabase, connect, create_tables};
@@ -77,8 +78,7 @@ impl Term {
         let mut file = PositionFile::open(&node.position).await?;
         if let Some(file) = &mut file {
             file.check(&mut session, directory.positions()).await?;
-            // Members' terms overlap, so the newest term may prove less than this node's own.
-            if !is_shared || file.is_empty() {
+            if !is_shared {
                 file.compare(&mut session).await?;
             }
         }
@@ -86,18 +86,21 @@ impl Term {
             drop(session.close().await);
             return Ok(None);
         }
-        if file.is_none() {
-            return Err(position_in_use().with("file", node.position.display()));
-        }
+        let mut file =
+            file.ok_or_else(|| position_in_use().with("file", node.position.display()))?;
         session::configure(&mut session, SETTINGS)
             .await
             .map_err(failed)?;
-        let (id, number) = register(&mut session, node).await?;
+        let (id, number) = register(&mut session, node, file.evidence()).await?;
+        // Members' terms overlap, so the newest term may prove less than this node's own.
+        if file.is_empty() {
+            file.compare(&mut session).await?;
+        }
         let watcher = Readers::new(node.database.clone(), server.clone(), 1);
         directory::sweep(&watcher, number).await?;
         directory.refresh(&watcher).await?;
         let readers = Arc::new(Readers::new(node.database.clone(), server, READERS_MAX));
-        let writer = Writer::start(session, id, file, Arc::clone(&readers));
+        let writer = Writer::start(session, id, Some(file), Arc::clone(&readers));
         Ok(Some(Arc::new(Self {
             number,
             leases: Leases::default(),
@@ -170,12 +173,18 @@ async fn check_schema(session: &mut PgConnection) -> Result<()> {
 
 /// Creates any missing tables, begins a term, and records it as the node's. Returns the term's id
 /// and number. After an error, the caller must close the connection.
-async fn register(session: &mut PgConnection, node: &Registration) -> Result<(String, i64)> {
+async fn register(
+    session: &mut PgConnection,
+    node: &Registration,
+    evidence: Evidence,
+) -> Result<(String, i64)> {
     // The lock is taken before the transaction, which then sees the previous holder's tables.
     const LOCK: &str = "SELECT pg_advisory_lock(hashtext('nexus_store_nodes'), hashtext(coalesce(current_schema(), '')))";
     const COMMIT: &str = "COMMIT; SELECT pg_advisory_unlock(hashtext('nexus_store_nodes'), hashtext(coalesce(current_schema(), '')))";
     const HOLD: &str =
         "SELECT pg_advisory_lock(nexus_store_term_lock(current_setting('nexus.term')::bigint))";
+    const HAS_OTHERS: &str =
+        "SELECT EXISTS (SELECT FROM nexus_store_nodes WHERE nexus_store_is_live(term))";
     const REGISTER: &str = "INSERT INTO nexus_store_nodes AS node VALUES ($1, $2, $3, current_setting('nexus.term')::bigint) \
         ON CONFLICT (id) DO UPDATE SET address = $2, certificate = $3, term = excluded.term, seen = now() \
         WHERE NOT nexus_store_is_live(node.term) RETURNING term";
@@ -188,6 +197,12 @@ async fn register(session: &mut PgConnection, node: &Registration) -> Result<(St
         let create = include_str!("../../migrations/zones-members.sql");
         session.execute(create).await.map_err(failed)?;
     }
+    let has_others = query_scalar::<_, bool>(HAS_OTHERS).fetch_one(&mut *session);
+    let evidence = match has_others.await.map_err(failed)? {
+        true => Evidence::LiveMember,
+        false => evidence,
+    };
+    skip_if_in_doubt(session, evidence).await.map_err(failed)?;
     session.execute(HOLD).await.map_err(failed)?;
     let registered = query_scalar(REGISTER)
         .bind(node.id.cast_signed())

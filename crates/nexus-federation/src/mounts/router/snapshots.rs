@@ -8,7 +8,8 @@ use nexus_api::{
 };
 use nexus_dispatch::crossing::promptly;
 use nexus_dispatch::{AnyRequest, Caller};
-use nexus_kernel::{Error, Kind, Result};
+use nexus_fs::across_zones::MAY_RESTART;
+use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, guest};
 use nexus_services::task::run_to_completion;
@@ -22,6 +23,8 @@ use crate::transport::messages::PartChange;
 /// The start of a cursor. The rest is the last name, so the cursor is valid in every zone.
 const CURSOR: &str = "g:";
 const PAGE_DEFAULT: usize = 1_000;
+/// How often a snapshot is tried while the zones below its directory change.
+const ATTEMPTS_MAX: u32 = 4;
 
 fn is_absent(error: &Error) -> bool {
     matches!(error.kind(), Kind::NotFound | Kind::PermissionDenied)
@@ -117,16 +120,24 @@ impl Router {
                 .files(who)
                 .check_snapshot(&create.path, new.clone())
                 .await?;
-            let mut coverage = site
-                .coverage(Some(who.clone()), &create.path, create.cross_mounts)
-                .await?;
-            self.left_out.extend(std::mem::take(&mut coverage.left_out));
-            if coverage.zones.len() > 1 {
-                let (site, who, path) = (site.clone(), who.clone(), create.path);
-                return run_to_completion(async move {
-                    site.snapshot_zones(&who, &path, new, coverage).await
-                })
-                .await;
+            for attempt in 1.. {
+                let mut coverage = site
+                    .coverage(Some(who.clone()), &create.path, create.cross_mounts)
+                    .await?;
+                self.left_out.extend(std::mem::take(&mut coverage.left_out));
+                if coverage.zones.len() == 1 {
+                    break;
+                }
+                let (site, who, path, new) =
+                    (site.clone(), who.clone(), create.path.clone(), new.clone());
+                let creating = async move { site.snapshot_zones(&who, &path, new, coverage).await };
+                match run_to_completion(creating).await {
+                    Err(error)
+                        if error.fact(MAY_RESTART).is_some()
+                            && error.outcome() == Outcome::NotApplied
+                            && attempt < ATTEMPTS_MAX => {}
+                    created => return created,
+                }
             }
         }
         Ok(self.part(self.space.own().dispatch(caller, request).await?))

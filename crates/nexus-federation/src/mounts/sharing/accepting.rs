@@ -4,18 +4,22 @@ use std::sync::Arc;
 
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_proto::v1::{AttachShareRequest, DescribePeerResponse, ReleaseShareRequest, ShareOffer};
+use nexus_proto::v1::{
+    AttachShareRequest, DescribePeerRequest, DescribePeerResponse, ReleaseShareRequest, ShareOffer,
+};
 use nexus_service_api::guest::{EVERYONE, PEER, mount_ended, qualify};
 use nexus_service_api::{Context, Principal, PrincipalKind, Rights};
 use nexus_services::register::check_label;
 use nexus_services::task::run_to_completion;
 
 use super::MOVED;
+use crate::incarnations::Known;
 use crate::records::{Invited, PeerKey, Reference, ReferenceKind};
 use crate::site::Site;
 use crate::transport::claim::Claim;
 use crate::transport::invitation::{hash, matches, split_credential};
 use crate::transport::peer::{MOVED_FINGERPRINT, MOVED_TO};
+use crate::transport::twins::Identity;
 
 /// The limits on what a joining cluster sends.
 const SECRET_BYTES: std::ops::RangeInclusive<usize> = 32..=128;
@@ -51,21 +55,41 @@ impl Site {
         Some([PEER, name].concat())
     }
 
-    /// Authenticates a request from a peer. `guest` is the value of the header
-    /// [`GUEST_HEADER`](crate::GUEST_HEADER).
+    /// Refuses a twin of the peer with this label.
+    async fn check_peer_node(&self, label: Option<String>, incarnation: &str) -> Result<()> {
+        match label.as_ref().and_then(|it| it.strip_prefix(PEER)) {
+            Some(name) => {
+                self.state
+                    .check_incarnation(Identity::Peer(name.to_owned()), incarnation)
+                    .await
+            }
+            None => self.state.check_not_copy(),
+        }
+    }
+
+    /// Authenticates a request from a peer. `guest` and `incarnation` are the values of
+    /// [`GUEST_HEADER`](crate::GUEST_HEADER) and [`INCARNATION_HEADER`](crate::INCARNATION_HEADER).
     ///
     /// # Errors
     ///
     /// `PermissionDenied` if the credential is not that of a current share, and `InvalidArgument`
     /// for a malformed header.
-    pub async fn authenticate_peer(&self, token: &str, guest: &str) -> Result<Context> {
+    pub async fn authenticate_peer(
+        &self,
+        token: &str,
+        guest: &str,
+        incarnation: &str,
+    ) -> Result<Context> {
         let reference = split_credential(token).and_then(|(id, credential)| {
             self.state.references.get(id).filter(|reference| {
                 matches!(&reference.kind, ReferenceKind::Accepted { credential_hash, .. } if matches(credential, credential_hash))
             })
         });
         let reference = reference.ok_or_else(mount_ended)?;
+        self.check_author(&reference).await?;
         self.check_not_moved()?;
+        self.check_peer_node(reference.holder.clone(), incarnation)
+            .await?;
         let mut context = Context::system();
         Claim::from_header(guest)?
             .admit(&self.state, &reference, &mut context)
@@ -78,12 +102,17 @@ impl Site {
     /// # Errors
     ///
     /// `Conflict` if the zone has moved.
-    pub async fn describe_for_peer(&self, secret: &str) -> Result<DescribePeerResponse> {
+    pub async fn describe_for_peer(
+        &self,
+        request: DescribePeerRequest,
+    ) -> Result<DescribePeerResponse> {
         let mut described = DescribePeerResponse::default();
-        let Some(label) = self.peer_with(secret) else {
+        let Some(label) = self.peer_with(&request.peer_secret) else {
             return Ok(described);
         };
         self.check_not_moved()?;
+        self.check_peer_node(Some(label.clone()), &request.incarnation)
+            .await?;
         for (id, reference) in self.state.references.all().iter() {
             match &reference.kind {
                 _ if reference.holder.as_ref() != Some(&label) => {}
@@ -108,6 +137,8 @@ impl Site {
     ///
     /// `Conflict` if the zone has moved, and any error from the zone's storage.
     pub async fn release_for_peer(self, request: ReleaseShareRequest) -> Result<()> {
+        self.check_peer_node(self.peer_with(&request.peer_secret), &request.incarnation)
+            .await?;
         run_to_completion(async move {
             let _sharing = self.state.sharing.lock().await;
             let peer = self.peer_with(&request.peer_secret);
@@ -128,6 +159,8 @@ impl Site {
     /// `PermissionDenied` if the invitation is unknown, used, expired or meant for another cluster.
     pub async fn attach_peer(self, request: AttachShareRequest) -> Result<()> {
         check_attach(&request)?;
+        self.check_peer_node(self.peer_with(&request.peer_secret), &request.incarnation)
+            .await?;
         run_to_completion(async move {
             let (state, system) = (&self.state, Context::system());
             let _sharing = state.sharing.lock().await;
@@ -157,13 +190,7 @@ impl Site {
             self.check_still_valid(&reference, invited).await?;
             let label = self.label_for(&reference, known.as_deref(), &request.known_as)?;
             if known.is_none() {
-                let key = PeerKey {
-                    secret_hash: hash(&request.peer_secret),
-                };
-                state
-                    .peer_keys
-                    .put(&system, &label[PEER.len()..], || Ok(key))
-                    .await?;
+                self.add_peer_key(&label, &request).await?;
             }
             let subject = match invited.everyone {
                 true => format!("group:{}", qualify(&label, EVERYONE)),
@@ -189,6 +216,20 @@ impl Site {
                 .map(drop)
         })
         .await
+    }
+
+    /// Records the secret of a new peer, and the node that presents it.
+    async fn add_peer_key(&self, label: &str, request: &AttachShareRequest) -> Result<()> {
+        let key = PeerKey {
+            secret_hash: hash(&request.peer_secret),
+            incarnations: Known::default(),
+        };
+        self.state
+            .peer_keys
+            .put(&Context::system(), &label[PEER.len()..], || Ok(key))
+            .await?;
+        self.check_peer_node(Some(label.to_owned()), &request.incarnation)
+            .await
     }
 
     /// Checks that an invitation has not expired, and that its author could still make it.

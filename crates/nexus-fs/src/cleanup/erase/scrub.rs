@@ -25,7 +25,7 @@ use crate::types::At;
 const RELEASE_ATTEMPTS: u32 = 50;
 const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 
-const IN_BACKUPS: &str = "the scheduled backups in the node's bucket contain small files until those backups \
+const IN_BACKUPS: &str = "the scheduled backups in the node's bucket may contain the files until those backups \
      expire; `nexus backup --keep 1` removes them now";
 
 #[compile_once]

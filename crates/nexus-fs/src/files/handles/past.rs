@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::{gone, listed};
 use crate::cache::CachedInode;
+use crate::caller::{ContentRead, ReadKind};
 use crate::files::list::{add_details, visible};
 use crate::files::read::stat_of;
 use crate::path;
@@ -168,6 +169,8 @@ impl PastZone {
         if inode.record.is_dir() {
             return Err(is_a_directory(&place.0));
         }
+        let read = ContentRead::of_file(ReadKind::Open, &place.0, &place.1, &inode.record);
+        self.session.caller.admit_read(read.in_past(true)).await?;
         let session = self.session.clone();
         Ok(PastFile {
             session,

@@ -11,6 +11,7 @@ use super::bucket::{Bucket, check_stays_in_zone, inode_of, no_key};
 use super::description::{object_of, stored_for};
 use super::versions::History;
 use crate::cache::CachedInode;
+use crate::caller::{ContentRead, ReadKind};
 use crate::files::read::was_replaced;
 use crate::resolve::ResolvedPath;
 use crate::steps::TORN_MAX;
@@ -22,6 +23,7 @@ use crate::types::objects::{
 pub(super) struct Found {
     pub object: Object,
     pub path: String,
+    pub chain: Vec<u64>,
     pub ino: u64,
     /// The state of the inode. A delete marker has none.
     pub state: Option<Arc<CachedInode>>,
@@ -41,6 +43,7 @@ impl Bucket {
         let Found {
             object,
             path,
+            chain,
             state,
             ..
         } = self.find(&request.0).await?;
@@ -56,7 +59,10 @@ impl Bucket {
         let body: ByteStream = if state.record.is_dir() {
             Box::pin(futures::stream::empty())
         } else {
-            caller.intercept_read(&path, object.size).await?;
+            let read = ContentRead::of_file(ReadKind::Read, &path, &chain, &state.record);
+            caller
+                .admit_read(read.in_past(request.0.version.is_some()))
+                .await?;
             caller.while_in_force(
                 caller
                     .tree
@@ -102,6 +108,7 @@ impl Bucket {
                 return Ok(Found {
                     object,
                     path: path.clone(),
+                    chain: place.chain.to_vec(),
                     ino,
                     state: Some(state),
                 });
@@ -130,9 +137,12 @@ impl Bucket {
             && is_permitted(history.permit(Action::Read, &event).await)?
         {
             let object = history.object(&event, is_latest).await?;
+            // The version may be that of a file which is no longer at the path.
+            let above = place.chain.len() - usize::from(place.found().is_ok());
             return Ok(Some(Found {
                 object,
                 path: place.path.to_string(),
+                chain: [&place.chain[..above], &[event.ino]].concat(),
                 ino: event.ino,
                 state: event.state.map(Arc::new),
             }));

@@ -11,6 +11,7 @@ use nexus_service_api::Action;
 use super::bucket::{Bucket, check_stays_in_zone, inode_of, no_key};
 use super::description::{IMPLIED_KEY, arrived, check, encode, guarded_object};
 use crate::cache::CachedInode;
+use crate::caller::{ContentRead, ReadKind};
 use crate::content::{Stored, check_file_size};
 
 use crate::files::writes::busy;
@@ -125,9 +126,10 @@ impl Bucket {
         let state = found.state.filter(|_| found.object.content == Some(hash));
         let state = state
             .ok_or_else(|| Error::unavailable("the source changed during the copy; try again"))?;
+        let read = ContentRead::of_file(ReadKind::Copy, &found.path, &found.chain, &state.record);
         self.files
             .caller
-            .intercept_read(&found.path, found.object.size)
+            .admit_read(read.in_past(name.version.is_some()))
             .await?;
         Ok((
             Stored::of_the_past(&state.record)?,

@@ -10,6 +10,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use super::mounts::mounts_of;
+use crate::caller::ReadKind;
 use crate::forks::in_part;
 use crate::forks::numbers::{PARTS_END, part_of};
 use crate::forks::parts::{PartPair, PartRecord};
@@ -118,6 +119,7 @@ async fn fork(tx: &mut Tx<'_>, step: &Fork) -> Result<()> {
         End::Found(_) => return Err(exists(&target.path)),
         End::Missing(_) => tx.slot(&target, step.options.parents).await?,
     };
+    tx.admit_transfer(ReadKind::Fork, &source, &target).await?;
     // Guard against any directory moving, and any file crossing from one part to another, before
     // the commit.
     tx.moves_directory();

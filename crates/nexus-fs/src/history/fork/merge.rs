@@ -245,6 +245,7 @@ impl Session {
                 if !report.applied {
                     return Ok(report);
                 }
+                sides.admit_read().await?;
                 let is_idle = plan.is_idle;
                 let changes = match plan.apply(&mut tx, &sides.target.path).await {
                     Err(error) if may_be_outdated(&tx, started, &error).await? => continue,

@@ -1,49 +1,30 @@
 //! The mount points that a fork inherits. The layer above the filesystem forks and merges what they
 //! lead to. A fork from before a split has the directory instead.
 
-use bytes::Bytes;
-use nexus_kernel::{KeyRange, Op, Result};
+use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 use nexus_service_api::helpers::is_permitted;
 
 use crate::MountPoint;
 use crate::forks::is_forked;
-use crate::history::handover::{Ancestry, OPEN, PAGE};
-use crate::keys;
+use crate::history::handover::{Ancestry, OPEN};
 use crate::session::Session;
 use crate::types::{At, Ino};
 use crate::view::View;
 
-/// The prefix of the settings that describe the directories that became zones.
-const SETTINGS: &str = "former/";
-
 /// The directories that became zones of any kind, each with the mount point that replaced it.
-pub(crate) struct SplitOff<'a> {
+pub(super) struct SplitOff<'a> {
     all: Vec<(u64, u64)>,
     ancestry: Ancestry<'a>,
 }
 
 impl<'a> SplitOff<'a> {
-    pub(crate) fn record(top: u64, point: u64) -> Op {
-        let value = [top.to_be_bytes(), point.to_be_bytes()].concat();
-        Op::Put(
-            keys::setting(&format!("{SETTINGS}{point}")),
-            Bytes::from(value),
-        )
-    }
-
-    pub(super) async fn read(view: View<'a>) -> Result<Self> {
-        let range = KeyRange::prefix(keys::setting(SETTINGS));
-        let rows = view.scanner(range, PAGE).all().await?.into_iter();
-        let all = rows.filter_map(|row| {
-            let top = u64::from_be_bytes(*row.value.bytes.first_chunk()?);
-            Some((top, keys::last_number(&row.value.bytes)))
-        });
-        Ok(Self {
-            all: all.collect(),
+    pub(super) fn of(view: View<'a>) -> Self {
+        Self {
+            all: view.tree.mounts.splits(),
             ancestry: Ancestry::new(view),
-        })
+        }
     }
 
     /// Describes only a split that is yet to be made.

@@ -12,14 +12,14 @@ use nexus_resources::memory::{self, Growing};
 use super::GrepQuery;
 use super::lines::{Batch, Piece, Plan};
 use super::missed::SkippedFiles;
-use super::select::{Selection, single_file};
+use super::select::{Readable, Selection, single_file};
 use super::window::Window;
 use crate::cache::CachedInode;
+use crate::caller::{ContentRead, ReadKind};
 use crate::path;
 use crate::records::InodeRecord;
 use crate::session::Session;
 use crate::text::pattern::PathPattern;
-use crate::types::DirEntry;
 use crate::view::View;
 
 /// A batch is full when it has this many bytes, or `BATCH_FILES` pieces.
@@ -123,19 +123,20 @@ struct Reader<'a> {
 
 struct File {
     path: Arc<str>,
+    chain: Vec<u64>,
     ino: u64,
     inode: Arc<CachedInode>,
 }
 
 impl<'a> Reader<'a> {
     /// Streams the pieces of these files, in order.
-    fn read(&'a self, entries: Vec<DirEntry>) -> impl Stream<Item = Result<Piece>> + 'a {
+    fn read(&'a self, entries: Vec<Readable>) -> impl Stream<Item = Result<Piece>> + 'a {
         try_stream! {
             let inodes = self.inodes(&entries).await?;
             // A file that was deleted meanwhile has no inode.
-            let files = entries.into_iter().zip(inodes).filter_map(|(entry, inode)| {
+            let files = entries.into_iter().zip(inodes).filter_map(|((entry, chain), inode)| {
                 let inode = inode.filter(|inode| (1..=self.bytes_max).contains(&inode.record.size))?;
-                Some(File { path: entry.path.into(), ino: entry.ino.0, inode })
+                Some(File { path: entry.path.into(), chain, ino: entry.ino.0, inode })
             });
             let mut files = files.peekable();
             while files.peek().is_some() {
@@ -159,13 +160,13 @@ impl<'a> Reader<'a> {
         self.reserved.raise(bytes, memory::reserve).await
     }
 
-    async fn inodes(&self, entries: &[DirEntry]) -> Result<Vec<Option<Arc<CachedInode>>>> {
-        let inos: Vec<u64> = entries.iter().map(|entry| entry.ino.0).collect();
+    async fn inodes(&self, entries: &[Readable]) -> Result<Vec<Option<Arc<CachedInode>>>> {
+        let inos: Vec<u64> = entries.iter().map(|(entry, _)| entry.ino.0).collect();
         if let Ok(inodes) = self.view.inodes(&inos).await {
             return Ok(inodes);
         }
         let mut inodes = Vec::with_capacity(entries.len());
-        for entry in entries {
+        for (entry, _) in entries {
             let inode = self.view.inode(entry.ino.0).await;
             inodes.push(inode.or_else(|error| self.missed.note(&entry.path, error))?);
         }
@@ -184,6 +185,17 @@ impl<'a> Reader<'a> {
     /// Returns a file's pieces: one piece that is already loaded, or a stream for a large file.
     async fn open(&'a self, file: File) -> Result<BoxStream<'a, Result<Piece>>> {
         if self.missed.skips(&file.path, &file.inode.record) {
+            return Ok(Box::pin(stream::empty()));
+        }
+        let read =
+            ContentRead::of_file(ReadKind::Grep, &file.path, &file.chain, &file.inode.record);
+        let admitted = self
+            .session
+            .caller
+            .admit_read(read.in_past(self.view.at.is_some()))
+            .await;
+        if let Err(refusal) = admitted {
+            self.missed.note::<()>(&file.path, refusal)?;
             return Ok(Box::pin(stream::empty()));
         }
         if file.inode.record.size > SMALL_BYTES_MAX && !self.plan.multi_line {

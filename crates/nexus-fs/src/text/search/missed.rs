@@ -67,6 +67,7 @@ impl SkippedFiles {
         match error.kind() {
             _ if nexus_resources::memory::is_exhausted(&error) => return Err(error),
             Kind::Corrupt | Kind::NotFound | Kind::LimitExceeded => {}
+            Kind::PermissionDenied if error.fact("hook").is_some() => {}
             _ if error.fact("archived").is_some() => {}
             _ => return Err(error),
         }

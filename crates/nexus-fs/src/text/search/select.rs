@@ -16,6 +16,9 @@ use crate::view::View;
 /// The maximum number of entries returned at a time.
 const MANY: usize = 256;
 
+/// A file that the caller may read, and the inodes along its path.
+pub(super) type Readable = (DirEntry, Vec<u64>);
+
 /// A walk that skips ignored entries and directories in which nothing can match.
 pub(super) struct Selection<'a> {
     session: &'a Session,
@@ -87,7 +90,7 @@ impl<'a> Selection<'a> {
     pub(super) async fn next_readable(
         &mut self,
         wanted: impl Fn(&str) -> bool,
-    ) -> Result<Vec<DirEntry>> {
+    ) -> Result<Vec<Readable>> {
         let mut entries = Vec::new();
         while entries.len() < MANY {
             let Some(entry) = self.next().await? else {
@@ -95,7 +98,8 @@ impl<'a> Selection<'a> {
             };
             let wanted = entry.kind == FileKind::File && wanted(&self.as_written(&entry.path));
             if wanted && may_read(self.session, &entry.path, self.walk.chain(), entry.ino).await? {
-                entries.push(entry);
+                let chain = [self.walk.chain(), &[entry.ino.0]].concat();
+                entries.push((entry, chain));
             }
         }
         Ok(entries)
@@ -175,16 +179,17 @@ pub(super) async fn single_file(
     session: &Session,
     view: &View<'_>,
     path: &str,
-) -> Result<Option<DirEntry>> {
+) -> Result<Option<Readable>> {
     let place = session.caller.resolve(view, path, true).await?;
     let file = place.kind() == Some(FileKind::File);
     let action = if file { Action::Read } else { Action::Stat };
     session.caller.permit_at(action, &place).await?;
     let dentry = place.found()?;
-    Ok(file.then(|| DirEntry {
+    let entry = DirEntry {
         path: place.path.to_string(),
         ino: Ino(dentry.ino),
         kind: FileKind::File,
         stat: None,
-    }))
+    };
+    Ok(file.then(|| (entry, place.chain.to_vec())))
 }

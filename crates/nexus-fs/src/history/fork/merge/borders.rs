@@ -26,7 +26,7 @@ impl Sides<'_> {
             return Ok(());
         }
         let borders: Vec<String> = points.into_iter().map(|it| it.0).collect();
-        let mut split = SplitOff::read(self.view).await?;
+        let mut split = SplitOff::of(self.view);
         match self.first_behind(changes, &borders, &mut split).await? {
             Some(path) => Err(Error::conflict(
                 "the fork has changes in a directory that became a zone after the fork was made, so \

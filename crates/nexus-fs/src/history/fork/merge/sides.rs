@@ -8,6 +8,7 @@ use nexus_service_api::Action;
 use nexus_service_api::helpers::is_permitted;
 
 use super::history::{MergeHistory, Outcome};
+use crate::caller::{ContentRead, ReadKind};
 use crate::forks::{Part, part_of};
 use crate::history::fork::mounts::SplitOff;
 use crate::history::log::MERGE;
@@ -89,6 +90,15 @@ impl<'a> Sides<'a> {
             view,
             part,
         })
+    }
+
+    /// Admits the merge as a read of the fork.
+    pub(super) async fn admit_read(&self) -> Result<()> {
+        let read = ContentRead {
+            to: Some(&self.target.path),
+            ..ContentRead::of_tree(ReadKind::Merge, &self.fork_path, &self.fork_chain)
+        };
+        self.session.caller.admit_read(read).await
     }
 
     /// Returns a view of the fork as it was when it was created or last merged.
@@ -205,7 +215,7 @@ async fn path_of_origin(tx: &Tx<'_>, origin: u64) -> Result<(String, u64)> {
     let view = tx.view();
     let (mut found, mut ino) = (view.path_of(origin).await?, origin);
     if found.is_none()
-        && let Some((_, point)) = SplitOff::read(view).await?.find(origin).await?
+        && let Some((_, point)) = SplitOff::of(view).find(origin).await?
     {
         (found, ino) = (view.mounts_in(&[point]).await?.pop(), point);
     }

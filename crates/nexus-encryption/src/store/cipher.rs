@@ -195,10 +195,10 @@ pub(super) fn random(entropy: &dyn Entropy) -> [u8; 32] {
 
 fn damaged(name: &ObjectKey) -> Error {
     // Reports of damage name the files, from which nobody can work out an encrypted object name.
-    tracing::warn!(object = %name, "an encrypted object in the bucket is damaged");
+    tracing::warn!(object = %name, "an encrypted object is damaged");
     Error::corrupt(
-        "an encrypted object in the bucket is damaged or was changed; restore it from an earlier \
-         object version or a backup",
+        "an encrypted object is damaged or was changed; restore it from an earlier \
+         object version, or use an intact backup",
     )
     .with("object", name)
 }

@@ -1,4 +1,4 @@
-//! Encrypts the objects of a bucket prefix on the node. `docs/internals/object-stores.md` specifies
+//! Encrypts the objects of a bucket prefix or a folder. `docs/internals/object-stores.md` specifies
 //! the format.
 
 use std::ops::Range;
@@ -16,7 +16,7 @@ mod data_key;
 
 use cipher::{Key, plain_size, random, stored_range};
 use data_key::KeyMonitor;
-pub use data_key::{EncryptionConfig, check_not_encrypted};
+pub use data_key::{ENCRYPTED_ROOT, EncryptionConfig, check_not_encrypted};
 
 /// The only folder whose object names are content hashes. These names are encrypted too.
 const HASHED: &str = "backups/data/";
@@ -150,7 +150,6 @@ impl ObjectStore for EncryptedStore {
         }
     }
 
-    /// Encrypts the blob again, because its encryption key depends on its name.
     async fn scrub(&self) -> Result<Vec<String>> {
         self.bucket.scrub().await
     }

@@ -8,16 +8,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use nexus_kernel::{Durability, Error, Kind, ObjectKey, ObjectStore, PutMode, PutOptions, Result};
-use nexus_service_api::Entropy;
 use nexus_service_api::helpers::{none_if, read_body};
+use nexus_service_api::{Entropy, SystemEntropy};
 use serde_json::{Value, json};
 
 use super::cipher::{Key, random};
-use crate::owner::MARK;
-use crate::shared::MARK_PREFIX;
+use crate::master_keys::MasterKeys;
 
 const FORMAT: u64 = 1;
-const ROOT: &str = "nexus-encrypted/";
+const MARK: &str = "nexus-store";
+/// Earlier versions take this mark for that of another cluster, and refuse the prefix.
+const MARK_TEXT: &str = "Nexus shared bucket 1: encrypted";
+/// The folder that holds the data key and all encrypted objects.
+pub const ENCRYPTED_ROOT: &str = "nexus-encrypted/";
 pub(super) const KEY: &str = "nexus-encrypted/key";
 const DATA: &str = "nexus-encrypted/data-";
 const LOCKS: &str = "nexus-encrypted/locks/";
@@ -39,10 +42,27 @@ pub struct EncryptionConfig {
     pub entropy: Arc<dyn Entropy>,
 }
 
+impl EncryptionConfig {
+    /// Returns the configuration that all buckets and folders use.
+    #[must_use]
+    pub fn new(masters: &MasterKeys, may_write: bool) -> Self {
+        Self {
+            masters: masters.derive("nexus bucket encryption"),
+            may_write,
+            entropy: Arc::new(SystemEntropy),
+        }
+    }
+}
+
 /// Fails with `Conflict` if the prefix is encrypted.
 #[nexus_macros::compile_once]
 pub async fn check_not_encrypted(bucket: &dyn ObjectStore) -> Result<()> {
-    match bucket.list(ROOT, None, 1).await?.objects.is_empty() {
+    match bucket
+        .list(ENCRYPTED_ROOT, None, 1)
+        .await?
+        .objects
+        .is_empty()
+    {
         true => Ok(()),
         false => Err(Error::conflict(
             "this bucket prefix is encrypted; add the option client_encryption=true to its URL, \
@@ -74,10 +94,8 @@ pub(super) async fn open(bucket: &dyn ObjectStore, config: &EncryptionConfig) ->
         write(bucket, KEY, seal(&key, config)?, PutMode::Overwrite).await?;
         tracing::info!("the bucket's data key is now encrypted with the first master key");
     }
-    // Earlier versions take this mark for that of another cluster, and refuse the prefix.
     if none_if(Kind::NotFound, bucket.head(&ObjectKey::new(MARK)?).await)?.is_none() {
-        let mark = format!("{MARK_PREFIX}encrypted");
-        write(bucket, MARK, mark.into(), PutMode::IfAbsent).await?;
+        write(bucket, MARK, MARK_TEXT.into(), PutMode::IfAbsent).await?;
     }
     Ok(key)
 }
@@ -158,8 +176,8 @@ async fn create(bucket: &dyn ObjectStore, config: &EncryptionConfig) -> Result<B
         }
         objects.retain(|object| !object.key.as_str().starts_with(LOCKS));
         if let Some(plain) = objects.first() {
-            let message = "this bucket prefix holds unencrypted data, and cannot be encrypted in \
-                 place; choose an empty prefix, or remove client_encryption=true from the URL";
+            let message = "this prefix or folder holds unencrypted data, and cannot be encrypted in \
+                 place; choose an empty one, or remove the option client_encryption=true";
             return Err(Error::conflict(message).with("object", &plain.key));
         }
         if !config.may_write {
@@ -201,14 +219,14 @@ fn unseal(stored: &[u8], config: &EncryptionConfig) -> Result<(Key, bool)> {
     let object: Value = serde_json::from_slice(stored).unwrap_or_default();
     if object["format"].as_u64() > Some(FORMAT) {
         return Err(Error::unsupported(
-            "a newer version of Nexus encrypted this bucket prefix; upgrade this node",
+            "a newer version of Nexus encrypted this prefix or folder; upgrade this program",
         ));
     }
     let fields = object["master"].as_str().zip(object["key"].as_str());
     let (fingerprint, sealed) = fields.ok_or_else(|| unusable("is damaged"))?;
     let Some(at) = config.masters.iter().position(|it| it.0 == fingerprint) else {
-        let message = "the node lacks the master key that this bucket prefix is encrypted with; \
-             add that key to `master_key`";
+        let message = "this program lacks the master key that the prefix or folder is encrypted with; \
+             add that key to `master_key` or NEXUS_MASTER_KEY";
         return Err(Error::conflict(message).with("sealed_by", fingerprint.escape_debug()));
     };
     let key = Key(config.masters[at].1).open(LABEL, sealed);
@@ -233,7 +251,7 @@ async fn write(bucket: &dyn ObjectStore, name: &str, bytes: Bytes, mode: PutMode
 
 fn unusable(problem: &str) -> Error {
     Error::conflict(format!(
-        "the data key of this encrypted bucket prefix {problem}; restore the object {KEY} from a \
+        "the data key of this encrypted prefix or folder {problem}; restore the object {KEY} from a \
          copy or an earlier object version"
     ))
 }

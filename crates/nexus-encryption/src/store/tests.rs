@@ -158,9 +158,9 @@ async fn an_unusable_data_key_is_never_replaced() {
     bucket.delete(&key(KEY)).await.unwrap();
     assert_refused(&bucket, &[1], "is missing").await;
     check_not_encrypted(&*bucket).await.unwrap_err();
-    // This is how a version without encryption looks at the prefix.
-    let refusal = crate::owner::check_used(&*bucket).await.unwrap_err();
-    assert_eq!(refusal.kind(), Kind::Conflict);
+    // A version without encryption refuses a prefix with this mark.
+    let mark = read(&bucket, "nexus-store").await.unwrap();
+    assert!(mark.starts_with(b"Nexus shared bucket 1: "));
 }
 
 #[tokio::test(start_paused = true)]

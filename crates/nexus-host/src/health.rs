@@ -1,0 +1,91 @@
+//! Tests the bucket and the disk that all zones of a node share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_api::{Component, HealthProblem};
+use nexus_kernel::{Error, ObjectStore, Result};
+use nexus_platform::folders::disk_space;
+use nexus_store_api::store_uri::StoreUri;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use crate::storage::Storage;
+
+/// How long a test waits for the bucket. The drivers would retry for much longer.
+const BUCKET_WITHIN: Duration = Duration::from_secs(5);
+/// Writes are refused before they reach the disk's reserve, so a full disk has a little more than that.
+const MARGIN_BYTES: u64 = 64 << 20;
+
+/// Keeps its connection to the bucket for as long as that works.
+#[derive(Default)]
+pub(crate) struct Probe(Mutex<Option<Arc<dyn ObjectStore>>>);
+
+impl Probe {
+    pub(crate) async fn problems(&self, storage: &Storage) -> Vec<HealthProblem> {
+        let bucket = self.bucket_failure(storage).await.map(|why| {
+            HealthProblem::new(
+                Component::Bucket,
+                format!("The node cannot read its bucket: {why}"),
+                "check the bucket's server and the node's credentials; `nexus-node config check` tests both",
+            )
+        });
+        bucket.into_iter().chain(disk_problem(storage)).collect()
+    }
+
+    /// Returns why the bucket cannot be read now, if there is one. It writes nothing.
+    pub(crate) async fn bucket_failure(&self, storage: &Storage) -> Option<String> {
+        match timeout(BUCKET_WITHIN, self.list(storage, storage.bucket.as_ref()?)).await {
+            Ok(listed) => listed.err().as_ref().map(Error::to_string),
+            Err(_) => Some(format!(
+                "{} did not answer within {} seconds",
+                storage.contents_store(),
+                BUCKET_WITHIN.as_secs()
+            )),
+        }
+    }
+
+    async fn list(&self, storage: &Storage, uri: &StoreUri) -> Result<()> {
+        let kept = self.0.lock().take();
+        let bucket = match kept {
+            Some(bucket) => bucket,
+            None => storage
+                .drivers
+                .open_bucket(uri, false)
+                .await?
+                .ok_or_else(|| {
+                    Error::invalid(
+                        "this build has no driver for the bucket; use one with all features",
+                    )
+                    .with("bucket", uri)
+                })?,
+        };
+        bucket.list("", None, 1).await?;
+        *self.0.lock() = Some(bucket);
+        Ok(())
+    }
+}
+
+fn disk_problem(storage: &Storage) -> Option<HealthProblem> {
+    let (data, reserve) = (storage.data.as_ref()?, storage.disk_reserve_bytes);
+    let (state, fix) = match disk_space(data) {
+        Some((free, _)) if free >= reserve.saturating_add(MARGIN_BYTES) => return None,
+        Some((free, _)) => (
+            format!(
+                "is full: {} MiB are free, and `disk.reserve` is {} MiB",
+                free >> 20,
+                reserve >> 20
+            ),
+            "free some space, or enlarge the disk",
+        ),
+        None => (
+            "cannot be read".to_owned(),
+            "check the disk, and restart the node",
+        ),
+    };
+    Some(HealthProblem::new(
+        Component::Disk,
+        format!("The disk of {} {state}.", data.display()),
+        fix,
+    ))
+}

@@ -1,0 +1,155 @@
+//! Tests of restored and copied nodes that run beside their original.
+
+use nexus_tests::{Cli, Home, Node, Polling, run, sh};
+
+use super::{Folder, node_command, node_fails, said};
+use crate::automation::{Receiver, until};
+use crate::federation::share_and_join;
+use crate::sharing::{ok, refused};
+
+/// Makes `branch` a site of the zone at `/team`, and mounts `/specs` there.
+fn connect(hq: &Cli, branch: &Cli) {
+    ok(hq, "zones create team --at /team");
+    ok(hq, "zones consistency team eventual");
+    let invitation = ok(hq, "zones share /team --replica");
+    ok(
+        branch,
+        &format!("zones join {invitation} /team --replica --known-as branch"),
+    );
+    share_and_join(hq, "/specs", branch, "/specs");
+    ok(branch, "write /team/kept text");
+    await_file(hq, "/team/kept");
+}
+
+fn await_file(cli: &Cli, path: &str) {
+    Polling::by_process().until(path, || cli.run(["cat", path]).status.success());
+}
+
+/// Waits until the peer refuses a node, and returns the command that it advises.
+fn await_refusal(node: &Node<'_>) -> String {
+    let mut error = String::new();
+    Polling::by_process().until("the node is refused", || {
+        error = said(&node.cli().run(["ls", "/specs"]));
+        error.contains("two nodes have one identity")
+    });
+    error.split('`').nth(1).unwrap().replace("nexus ", "")
+}
+
+#[test]
+fn a_copy_changes_nothing_around_the_original() {
+    let (homes, backups, receiver) = (
+        [(); 3].map(|()| Home::new()),
+        Folder::new(),
+        Receiver::start(),
+    );
+    let settings = [
+        ("NEXUS_OUTBOUND_HOSTS", "127.0.0.1"),
+        ("NEXUS_MOUNTABLE", "file:"),
+    ];
+    let (hq, live) = (homes[0].start(), homes[1].start_with(&settings));
+    let (cli, store) = (live.cli(), tempfile::tempdir().unwrap());
+    connect(&hq.cli(), &cli);
+    ok(
+        &cli,
+        &format!("stores attach file://{} /store", store.path().display()),
+    );
+    ok(&cli, "write /store/kept text");
+    ok(
+        &cli,
+        &format!("webhooks add ci {} --path /news", receiver.url),
+    );
+    cli.ok(["backup", backups.name()]);
+
+    let restore = ["restore", backups.name(), "--copy"];
+    let contents = format!("local:{}/objects", homes[1].data().display());
+    let shared = [("NEXUS_OBJECT_STORE", &*contents)];
+    node_fails(&homes[1], &[], &restore);
+    assert!(node_fails(&homes[2], &shared, &restore).contains("without `object_store`"));
+    let report = run(&mut node_command(&homes[2], &[], &restore));
+    for part in [
+        "site branch",
+        "peer bob",
+        "attached at /store",
+        "webhook ci",
+    ] {
+        assert!(report.contains(part), "{report}");
+    }
+    let start = ["--listen", "127.0.0.1:0"];
+    assert!(node_fails(&homes[2], &shared, &start).contains("without `object_store`"));
+
+    homes[2].knows_admin_key(live.key());
+    let node = homes[2].start_with(&settings);
+    let copy = node.cli();
+    ok(&copy, "rm /team/kept");
+    for line in [
+        "write /specs/new text",
+        "rm /store/kept",
+        "zones share /team --replica",
+    ] {
+        refused(&copy, line, "--copy");
+    }
+    refused(&copy, "zones leave team --force", "no other sites");
+    refused(&copy, &format!("backup {}", backups.name()), "another node");
+    ok(&copy, "zones unmount /specs");
+    ok(&copy, "write -p /news/practice text");
+    until(&copy, "webhooks deliveries ci --json", |it| {
+        it.contains("--copy")
+    });
+    ok(&copy, "verify");
+
+    ok(&cli, "write /specs/new text");
+    ok(&cli, "write /team/later text");
+    await_file(&hq.cli(), "/team/later");
+    ok(&hq.cli(), "cat /team/kept");
+    assert!(store.path().join("kept").exists());
+    cli.ok(["backup", backups.name()]);
+}
+
+#[test]
+fn the_newer_of_two_nodes_is_refused_until_it_is_chosen_and_a_lost_one_is_replaced() {
+    let (homes, backups) = ([(); 4].map(|()| Home::new()), Folder::new());
+    let (node, live) = (homes[0].start(), homes[1].start());
+    let hq = node.cli();
+    connect(&hq, &live.cli());
+    live.cli().ok(["backup", backups.name()]);
+    for home in &homes[2..] {
+        home.knows_admin_key(live.key());
+    }
+    live.kill();
+    sh(
+        homes[1].folder(),
+        &format!("cp -a data {}", homes[2].data().display()),
+    );
+
+    let (live, twin) = (homes[1].start(), homes[2].start());
+    let choose = await_refusal(&twin);
+    until(&hq, "zones status team", |it| {
+        it.contains("Two nodes act as")
+    });
+    assert!(said(&hq.run(["doctor"])).contains("Two nodes act as the peer alice"));
+    ok(&twin.cli(), "write /team/from-twin text");
+    ok(&live.cli(), "write /team/from-live text");
+    await_file(&hq, "/team/from-live");
+    hq.fails(["cat", "/team/from-twin"]);
+
+    refused(&hq, "zones choose nobody", "such a node");
+    ok(&hq, &choose);
+    await_file(&hq, "/team/from-twin");
+    ok(&twin.cli(), "write /specs/new text");
+    await_refusal(&live);
+    ok(&live.cli(), "zones leave team --force");
+
+    twin.kill();
+    let report = run(&mut node_command(
+        &homes[3],
+        &[],
+        &["restore", backups.name()],
+    ));
+    assert!(
+        report.contains("site branch") && report.contains("--copy"),
+        "{report}"
+    );
+    let restored = homes[3].start();
+    await_file(&restored.cli(), "/specs/new");
+    await_file(&restored.cli(), "/team/from-twin");
+}
