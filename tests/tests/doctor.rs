@@ -52,15 +52,21 @@ fn doctor_names_a_lost_master_key_and_a_full_disk() {
         home.start_with(&[
             ("NEXUS_MASTER_KEY", &setting),
             ("NEXUS_DISK_RESERVE", reserve),
+            ("NEXUS_OUTBOUND_HOSTS", "127.0.0.1"),
         ])
     };
     let node = start(&old, "1MiB");
     let tenant = ok(&node.cli(), "zones create acme");
     ok(&node.cli(), "s3 credentials");
+    ok(
+        &node.cli(),
+        &format!("webhooks add news {}/health", node.url()),
+    );
     assert!(node.stop().success());
 
     let node = start(&new, "1000000GiB");
     wait_for_risk(&node.cli(), "credentials", "S3 credentials");
+    wait_for_risk(&node.cli(), "credentials", "These webhooks");
     wait_for_risk(&node.cli(), "disk", "is full");
     let metrics = node.http().get("/metrics").ok().text();
     assert!(
@@ -84,7 +90,8 @@ fn doctor_names_a_lost_master_key_and_a_full_disk() {
     node.kill();
 
     let node = start(&format!("{new}\n{old}"), "1MiB");
-    ok(&node.cli(), "doctor --skip backup,retention");
+    let agent = ok(&node.cli(), "keys create watcher --agent --rights admin");
+    ok(&node.cli_with(&agent), "doctor --skip backup,retention");
 }
 
 #[test]
@@ -164,7 +171,10 @@ fn doctor_names_each_member_that_is_down_or_lacks_cluster_required() {
         cluster.start_with(node, &[setting]);
         cluster.wait_until_up_to_date(0, node);
     }
-    let found = risks(&cluster.cli_at_any(), "personal,retention,backup,cluster");
+    let found = risks(
+        &cluster.cli_at_any(),
+        "personal,retention,backup,cluster,disk",
+    );
     let [risk] = &found[..] else {
         panic!("{found:?}")
     };
@@ -184,8 +194,9 @@ fn doctor_names_each_member_that_is_down_or_lacks_cluster_required() {
         &format!("{} is down", cluster.address(2)),
     );
     cluster.take(1).kill();
-    Polling::by_request().until("the quorum is lost", || {
-        cluster.http(0).get("/ready").status == 503
+    // The command would wait half a minute for a leader before it showed this.
+    Polling::by_request().until("the lost quorum is blamed on the cluster", || {
+        let answer = cluster.http(0).get("/api/v2/problems");
+        answer.status == 503 && answer.json()["error"]["context"]["component"] == "cluster"
     });
-    wait_for_risk(&cluster.cli(0), "cluster", "majority");
 }

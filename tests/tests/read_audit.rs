@@ -74,6 +74,7 @@ fn every_way_out_of_a_directory_is_recorded() {
         ("mv /co/open.md /co/hr/late.md", ""),
         ("cat /co/open.md --at before", "read /co/hr/late.md"),
         ("mv /co/hr/late.md /out.md", "move /co/hr/late.md"),
+        ("mv /out.md /co/hr/back.md", ""),
         (
             &format!("zones export {}/zone.nxa", home.folder().display()),
             "export /co/hr",
@@ -85,6 +86,11 @@ fn every_way_out_of_a_directory_is_recorded() {
         found.dedup();
         assert_eq!(found.join(", "), expected, "{line}");
     }
+    all(&cli, "undo --last");
+    assert_eq!(
+        reads(&http, "path=/out.md").last().unwrap(),
+        "move /co/hr/back.md"
+    );
     let link = all(&cli, "links create /co/hr/pay.md");
     http.without_key()
         .get(link.strip_prefix(node.url()).unwrap())
@@ -93,6 +99,23 @@ fn every_way_out_of_a_directory_is_recorded() {
     tokio::runtime::Runtime::new()
         .unwrap()
         .block_on(Box::pin(check_mounts(&node)));
+    check_replacements(&cli, &http);
+}
+
+fn check_replacements(cli: &Cli, http: &Http) {
+    all(
+        cli,
+        "write -p /r/f 1; audit start /r --keep 1d; fork /r /rf; --session early cat /r/f",
+    );
+    all(cli, "write /r/new 2; mv /r/new /r/f; mv /r/f /r/g");
+    assert_eq!(reads(http, "path=/r/g&session=early"), ["read /r/f"]);
+    all(cli, "rm -r /r; mkdir /r; --session late cat /rf/f");
+    assert_eq!(reads(http, "session=late"), ["read /r/f"]);
+    assert!(
+        http.get("/api/v2/problems")
+            .text()
+            .contains("Reads of /r are not recorded")
+    );
 }
 
 async fn check_mounts(node: &Node<'_>) {
@@ -142,6 +165,16 @@ fn the_record_follows_renames_splits_and_restarts() {
     all(&cli, "--session late cat /staff/b/f");
     assert_eq!(reads(&http, "path=/"), expected);
 
+    all(
+        &cli,
+        "zones create z; --zone z write -p /d/f 1; --zone z zones export z.nxa",
+    );
+    all(&cli, "--zone z audit start /d --keep 1d; --zone z cat /d/f");
+    let restored = cli.run("zones restore z --from z.nxa --replace".split(' '));
+    let said = String::from_utf8_lossy(&restored.stdout);
+    assert!(said.contains("the record of reads has lost"), "{said}");
+    assert!(all(&cli, "--zone z audit list").contains("/d  recording"));
+
     all(&cli, "write /staff/h 1; audit start /staff");
     for number in 0..20 {
         http.request("GET", &file("/staff/h"))
@@ -161,6 +194,11 @@ fn the_record_follows_renames_splits_and_restarts() {
         ),
         _ => assert_eq!(found.len(), 20),
     }
+
+    node.stop();
+    let node = home.start_with(&[("NEXUS_DISK_RESERVE", "100000GiB")]);
+    assert_eq!(node.http().read("/staff/h").status, 503);
+    assert!(reads(&node.http(), "path=/staff/h").starts_with(&found));
 }
 
 #[test]
@@ -187,6 +225,10 @@ fn a_full_record_and_hooks_refuse_reads() {
         "audit start /hr --keep 1d --max-size 1; cat /hr/f; cat /open",
     );
     refused("cat /hr/f", "the record is full");
+    let agent = all(&cli, "keys create bot --agent --rights admin");
+    for line in ["stop /hr", "start /hr --keep 1s", "reads"] {
+        refused(&format!("--key {agent} audit {line}"), "an agent cannot");
+    }
     let problems = http.get("/api/v2/problems").json();
     let problem = problems
         .as_array()
@@ -210,6 +252,11 @@ fn a_full_record_and_hooks_refuse_reads() {
         &cli,
         "hooks add one guard --before read --path /hr --timeout 30s; grep secret /",
     );
+    let found = all(
+        &cli,
+        "write /hr/a.md plums; write /b.md plums!; search plums --wait",
+    );
+    assert!(found.contains("/b.md") && !found.contains("/hr"), "{found}");
     for line in [
         "cat /hr/f --version 1",
         "diff /hr/f v1 v1",

@@ -166,6 +166,9 @@ pub struct RestoreZone {
     /// Replace the zone if it exists. Its changes since the backup are lost.
     #[serde(default)]
     pub replace: bool,
+    /// Replace the zone even if the backup is from another node or cluster.
+    #[serde(default)]
+    pub foreign: bool,
 }
 
 /// The options for importing a zone archive into a running node.

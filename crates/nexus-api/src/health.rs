@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use crate::operation::operations;
+use crate::quoting::shell_word;
+use crate::time::format_rfc3339;
+use crate::{BackupStatus, StoreMount};
 
 operations! { "care":
     ListProblems => Vec<HealthProblem>:
@@ -59,10 +62,50 @@ impl HealthProblem {
         }
     }
 
+    /// Describes why a node cannot read its own bucket.
+    #[must_use]
+    pub fn unreadable_bucket(why: &str) -> Self {
+        Self::new(
+            Component::Bucket,
+            format!("The node cannot read its bucket: {why}"),
+            "check the bucket's server and the node's credentials; `nexus-node config check` tests both",
+        )
+    }
+
     /// Returns whether this is a problem of `component`.
     #[must_use]
     pub fn concerns(&self, component: Component) -> bool {
         self.component == component.as_str()
+    }
+}
+
+impl StoreMount {
+    /// Describes the store's outage, if it has one.
+    #[must_use]
+    pub fn into_problem(self) -> Option<HealthProblem> {
+        let (path, why) = (self.path, self.problem?);
+        let since = format_rfc3339(self.problem_since?);
+        Some(HealthProblem::new(
+            Component::Stores,
+            format!("The store at {path} has been unreachable since {since}: {why}"),
+            format!(
+                "nexus stores sync {}    # after you have repaired its server or its credential",
+                shell_word(&path)
+            ),
+        ))
+    }
+}
+
+impl BackupStatus {
+    /// Describes the last backup, if it failed or is incomplete.
+    #[must_use]
+    pub fn into_problem(self) -> Option<HealthProblem> {
+        let problem = match (self.error, self.last) {
+            (Some(error), _) => format!("The last backup failed: {error}"),
+            (None, last) => format!("The last backup is incomplete: {}", last?.problems.first()?),
+        };
+        let fix = "remove the cause, and repeat the backup";
+        Some(HealthProblem::new(Component::Backup, problem, fix))
     }
 }
 

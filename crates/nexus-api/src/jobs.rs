@@ -171,6 +171,9 @@ pub struct StartImport {
     /// Replace the zone if it exists. Its changes since the backup are lost.
     #[serde(default)]
     pub replace: bool,
+    /// Replace the zone even if the backup is from another node or cluster.
+    #[serde(default)]
+    pub foreign: bool,
 }
 
 /// List all unfinished jobs and the last 100 finished ones, newest first.

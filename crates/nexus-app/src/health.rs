@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use nexus_api::quoting::shell_word;
-use nexus_api::time::format_rfc3339;
 use nexus_api::{Component, HealthProblem, StoreMount};
 use nexus_kernel::{Kind, Result};
 use nexus_macros::compile_once;
@@ -33,6 +31,9 @@ impl ServedZone {
                 "nexus stores list",
             )),
         }
+        all.extend(self.app.gauges.problems());
+        all.extend(services.automation.iter().flat_map(|it| it.problems()));
+        all.extend(services.accounts.iter().flat_map(|it| it.problems()));
         all.extend(services.jobs.iter().flat_map(|it| it.problems()));
         all.extend(services.records.iter().flat_map(|it| it.problems()));
         if let (Some(people), Some(vault)) = (&services.people, &services.vault) {
@@ -95,25 +96,9 @@ impl ServedZone {
             .mounted_stores()
             .await?
             .into_iter()
-            .filter_map(outage)
+            .filter_map(StoreMount::into_problem)
             .collect())
     }
-}
-
-fn outage(store: StoreMount) -> Option<HealthProblem> {
-    let (path, why, since) = (
-        store.path,
-        store.problem?,
-        format_rfc3339(store.problem_since?),
-    );
-    Some(HealthProblem::new(
-        Component::Stores,
-        format!("The store at {path} has been unreachable since {since}: {why}"),
-        format!(
-            "nexus stores sync {}    # after you have repaired its server or its credential",
-            shell_word(&path)
-        ),
-    ))
 }
 
 async fn lost_bucket(backups: &dyn Backups) -> Option<HealthProblem> {
@@ -129,14 +114,12 @@ async fn lost_bucket(backups: &dyn Backups) -> Option<HealthProblem> {
 }
 
 async fn failed_backup(backups: &dyn Backups) -> Option<HealthProblem> {
-    let problem = match backups.status().await.map(|it| (it.error, it.last)) {
-        Ok((Some(error), _)) => format!("The last backup failed: {error}"),
-        Ok((None, last)) => format!("The last backup is incomplete: {}", last?.problems.first()?),
-        Err(error) => format!("The status of backups cannot be read: {error}"),
-    };
-    Some(HealthProblem::new(
-        Component::Backup,
-        problem,
-        "remove the cause, and repeat the backup",
-    ))
+    match backups.status().await {
+        Ok(status) => status.into_problem(),
+        Err(error) => Some(HealthProblem::new(
+            Component::Backup,
+            format!("The status of backups cannot be read: {error}"),
+            "see the node's log",
+        )),
+    }
 }

@@ -28,6 +28,7 @@ use crate::{App, Replicas, ServedZone, Services, ZoneHost, Zones};
 mod calls;
 mod contracts;
 mod health;
+mod health_call;
 mod orders;
 mod refusals;
 mod root_keys;

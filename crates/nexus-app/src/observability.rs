@@ -35,6 +35,11 @@ pub trait Tracer: Send + Sync + 'static {
 pub trait Gauges: Send + Sync + 'static {
     /// Returns the current values. This method must be cheap and must not block.
     fn sample(&self) -> Vec<Sample>;
+
+    /// Returns what is wrong with the stores that it measures. This method must not block either.
+    fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        Vec::new()
+    }
 }
 
 /// The current value of one metric.

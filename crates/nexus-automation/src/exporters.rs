@@ -63,6 +63,12 @@ impl Exporters {
         })
     }
 
+    pub(crate) fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        self.context
+            .vault
+            .problems_of(&self.all, |it| it.login.as_ref())
+    }
+
     pub(crate) fn start(&self) {
         for (name, exporter) in self.all.all().iter() {
             self.follow(name, Arc::clone(exporter));

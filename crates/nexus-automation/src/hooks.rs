@@ -85,6 +85,15 @@ pub struct Hooks {
 
 #[compile_once]
 impl Hooks {
+    pub(crate) fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        self.context
+            .vault
+            .problems_of(&self.added, |it| match &it.endpoint {
+                Endpoint::Address { secret, .. } => Some(secret),
+                Endpoint::Program(_) => None,
+            })
+    }
+
     pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
         let (settings, (table, after_task)) = (context.zone.settings(), Table::new(&context.means));
         let hooks = Self {

@@ -91,6 +91,17 @@ impl Automation {
         Ok(all)
     }
 
+    /// Reports the webhooks, exporters and hooks whose master key the node lacks.
+    #[must_use]
+    pub fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        [
+            self.webhooks.problems(),
+            self.exporters.problems(),
+            self.hooks.problems(),
+        ]
+        .concat()
+    }
+
     /// Lets automation cross zone mounts. `tree` returns the zone's dispatcher while the zone is open.
     /// Call this before [`start`](Self::start).
     #[doc(hidden)]

@@ -424,7 +424,7 @@ impl Supervisor {
             match result {
                 _ if has_more => {}
                 Err(why) if !is_inaccessible(&why) => {
-                    outcome = Err(why.with("mount", &reading.mount.path))
+                    outcome = Err(why.with("mount", &reading.mount.path));
                 }
                 _ => {
                     // A mount that is closed to the owner could not be drained.

@@ -87,6 +87,12 @@ impl Webhooks {
         })
     }
 
+    pub(crate) fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        self.context
+            .vault
+            .problems_of(&*self.all, |it| Some(&it.secret))
+    }
+
     pub(crate) fn start(&self) {
         for (name, webhook) in self.all.all().iter() {
             self.follow(name, Arc::clone(webhook));

@@ -198,6 +198,10 @@ impl Managed for Bucket {
         }
     }
 
+    fn has_failing_uploads(&self) -> bool {
+        self.store.has_failing_uploads()
+    }
+
     fn is_bucket(&self) -> bool {
         true
     }

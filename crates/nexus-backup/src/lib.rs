@@ -37,6 +37,11 @@ mod writing;
 pub use encrypted_folder::split_encryption;
 pub use input::{input, of_stream};
 pub use manifest::{Manifest, SourceZone, ZoneBackup};
+pub use names::DATA;
 pub use reading::{Contents, Lost};
 pub use repository::{Repository, check_is_local, is_url};
 pub use writing::Source;
+
+/// Precedes a destination in the record of a check. A later backup reuses damaged data, so it does
+/// not clear that record.
+pub const CHECK_OF: &str = "the check of ";

@@ -161,7 +161,7 @@ impl Manifest {
         }
         Err(Error::conflict(
             "the zone was not replaced, because this backup is from another node or cluster; check \
-             the source, or destroy the zone first if you mean to use this backup",
+             the source, or add --foreign if you mean to use this backup",
         )
         .with("backup", self.id))
     }

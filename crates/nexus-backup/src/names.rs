@@ -4,7 +4,8 @@ use nexus_archive::BlobName;
 
 pub(crate) const ROOT: &str = "backups";
 pub(crate) const MANIFESTS: &str = "backups/manifests";
-pub(crate) const DATA: &str = "backups/data";
+/// The folder of a destination that holds the contents and the chunks of metadata.
+pub const DATA: &str = "backups/data";
 pub(crate) const LOCKS: &str = "backups/locks";
 /// The name of the lock file in a folder destination. The file is never deleted, and is ignored if
 /// the folder is later copied into a bucket.

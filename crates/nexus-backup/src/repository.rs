@@ -43,13 +43,15 @@ pub fn is_url(destination: &str) -> bool {
 ///
 /// `InvalidArgument` if the path starts with `nx:`, or still has the option `client_encryption`.
 pub fn check_is_local(path: &str) -> Result<()> {
+    // A misspelt option must not give an unencrypted backup.
+    let (_, options) = path.split_once('?').unwrap_or_default();
     match path.starts_with("nx:") {
         true => Err(Error::invalid(
             "backups and archives cannot be stored inside a zone; use a local path \
              without nx:, or the URL of a bucket",
         )
         .with("path", path.escape_debug())),
-        false if path.contains("?client_encryption") => Err(Error::invalid(
+        false if options.contains("encrypt") => Err(Error::invalid(
             "only a bucket or a backup folder can be encrypted; end its path with \
              ?client_encryption=true, or remove the option",
         )
@@ -282,9 +284,9 @@ impl Repository {
                 Some(manifest) if manifest.origin_ns == origin.0 => return Ok(Some(manifest)),
                 Some(_) => {
                     return Err(Error::conflict(
-                        "this destination holds the backups of another node; restore them \
-                         with `nexus-node restore`, choose another destination, or remove \
-                         them with `nexus backup prune --keep 0`",
+                        "this destination holds the backups of another node; choose another \
+                         destination or, only if that node is gone, restore them with \
+                         `nexus-node restore` or remove them with `nexus backup prune --keep 0`",
                     )
                     .with("destination", &self.name));
                 }

@@ -210,7 +210,7 @@ impl Run<'_> {
                 Ok(round) => round.is_worth_repeating,
                 Err(error) => {
                     [Kind::Conflict, Kind::LimitExceeded].contains(&error.kind())
-                        && self.pending.is_empty()
+                        && self.flush().await.is_ok()
                 }
             };
             cuts += 1;

@@ -86,6 +86,8 @@ pub struct Config {
     pub read_only: bool,
     /// The interval between backups of the metadata to the bucket, or `None` if they are disabled.
     pub backup_every: Option<Duration>,
+    /// Whether that interval also applies where backups copy the contents, as in a cluster.
+    pub schedules_full_backups: bool,
     /// The number of metadata backups to keep.
     pub backup_keep: usize,
     /// The store for the SQL tables, or `None` to let the node choose.
@@ -305,7 +307,8 @@ impl Config {
             recovery_window: raw.read(&set::OBJECT_RECOVERY_WINDOW, housekeeping::long_interval)?,
             lacks_metadata: false,
             read_only: raw.read(&set::READ_ONLY, values::boolean)?,
-            backup_every: raw.read(&set::BACKUP_EVERY, values::maybe_interval)?,
+            backup_every: raw.read(&set::BACKUP_EVERY, values::backup_interval)?,
+            schedules_full_backups: raw.text(&set::BACKUP_EVERY).0 != "auto",
             backup_keep: raw.read(&set::BACKUP_KEEP, values::some)?,
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,

@@ -116,9 +116,10 @@ settings! {
     /// Whether the node rejects all changes. A read-only node reads its bucket without owning it,
     /// so it can open a copy of a data folder while the original node is running.
     READ_ONLY: "read_only" = "false";
-    /// The interval between automatic backups to the bucket, from 1s to 24h, or
-    /// off. It applies only when `object_store` is a bucket.
-    BACKUP_EVERY: "backup.every" = "5m";
+    /// The interval between automatic backups to the bucket that `object_store` names: from 1s to
+    /// 24h, off or auto. auto is 5m on a single node. It is off in a cluster and on PostgreSQL,
+    /// whose backups copy the contents.
+    BACKUP_EVERY: "backup.every" = "auto";
     /// The number of automatic backups to keep in the bucket. File contents stay in the
     /// bucket for as long as a backup refers to them.
     BACKUP_KEEP: "backup.keep" = "12";

@@ -224,6 +224,10 @@ pub(super) fn maybe_interval(text: &str) -> Parsed<Option<Duration>> {
     }
 }
 
+pub(super) fn backup_interval(text: &str) -> Parsed<Option<Duration>> {
+    maybe_interval(if text == "auto" { "5m" } else { text })
+}
+
 pub(super) fn hash(text: &str) -> Parsed<HashAlgorithm> {
     match text {
         "blake3" => Ok(HashAlgorithm::Blake3),

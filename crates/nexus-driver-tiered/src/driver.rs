@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use nexus_kernel::{
@@ -80,12 +80,18 @@ pub(crate) struct Counters {
     packs_bytes: AtomicU64,
     near_reads: AtomicU64,
     far_reads: AtomicU64,
+    has_failing_uploads: AtomicBool,
 }
 
 impl Counters {
     pub(crate) fn uploaded(&self, bytes: u64) {
         self.packs.fetch_add(1, Ordering::Relaxed);
         self.packs_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_attempt(&self, upload: &Result<()>) {
+        self.has_failing_uploads
+            .store(upload.is_err(), Ordering::Relaxed);
     }
 
     pub(crate) fn count_local_read(&self) {
@@ -214,6 +220,15 @@ impl TieredStore {
         self.core
             .uploaded(self.core.backlog.request_all_uploads())
             .await
+    }
+
+    /// Returns whether the latest attempt at an upload has failed.
+    #[must_use]
+    pub fn has_failing_uploads(&self) -> bool {
+        self.core
+            .counters
+            .has_failing_uploads
+            .load(Ordering::Relaxed)
     }
 
     /// Returns the store's counters and current sizes.

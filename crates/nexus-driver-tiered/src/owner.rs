@@ -25,12 +25,13 @@ use crate::error::{
 };
 use crate::index::Index;
 use crate::pack::{self, PackId};
-use crate::shared::MARK_PREFIX;
 
 pub(crate) const RECORDS: &str = "owners/";
 /// Nexus versions without owner records store the id of their index in this object, and refuse to
 /// start if it holds anything else.
 pub(crate) const MARK: &str = "nexus-store";
+/// The text of a shared bucket's mark, up to the id of the zone's binding.
+pub(crate) const MARK_PREFIX: &str = "Nexus shared bucket 1: ";
 const MARK_TEXT: &[u8] = b"Nexus: see owners/ for the owner";
 /// The maximum number of records that an index remembers while its claims keep failing.
 const REMEMBERED_MAX: usize = 32;

@@ -31,7 +31,6 @@ mod sweep;
 use background::Background;
 use epoch::Epoch;
 use index::Index;
-pub(crate) use objects::MARK_PREFIX;
 use objects::Objects;
 pub use recovery::{HasZone, RecoveryWindow};
 use store::SharedStore;

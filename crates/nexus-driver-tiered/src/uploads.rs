@@ -43,7 +43,9 @@ impl Core {
         let mut first = Some(self.backlog.progress.clone());
         while !self.uploads.is_closed() {
             let progress = first.take().unwrap_or_default();
-            let Err(failure) = progress.watch(self.upload_once(blobs)).await else {
+            let outcome = progress.watch(self.upload_once(blobs)).await;
+            self.counters.note_attempt(&outcome);
+            let Err(failure) = outcome else {
                 return;
             };
             let blobs = blobs.len();

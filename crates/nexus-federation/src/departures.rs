@@ -97,6 +97,7 @@ impl Site {
             departure: self.departure_of(name)?,
             by: who.principal.actor(),
             actors: self.node.people()?.actors_of(name),
+            was_admin: self.node.people()?.is_admin(name),
             is_in_tree: true,
             site: None,
             lists_owned: false,

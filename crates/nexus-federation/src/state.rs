@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use nexus_fs::{Ino, Session, Zone};
 use nexus_kernel::{Error, Mount, Result, VfsRouter};
 use nexus_macros::compile_once;
-use nexus_service_api::{Clock, Context, Entropy, KeyService, PrincipalKind, Settings};
+use nexus_service_api::{Clock, Context, Entropy, Expect, KeyService, PrincipalKind, Settings};
 use nexus_services::identity::KeyParts;
 use nexus_services::register::{Register, Registered};
 use nexus_services::sharing::Shares;
 use nexus_services::vault::{StoredSecret, Vault};
 use parking_lot::{Mutex, RwLock};
 
-use crate::incarnations::Incarnation;
+use crate::incarnations::{Incarnation, SETTING};
 use crate::mounts::accounts::Accounts;
 use crate::mounts::rules::Inheritance;
 use crate::mounts::topology::Topology;
@@ -452,7 +452,8 @@ pub fn session(zone: &Zone, context: Context) -> Session {
 }
 
 /// Removes the references and peer keys of a restored zone that are no longer valid in the zone
-/// that it replaces, so that a restore does not revive a revoked share or a used invitation.
+/// that it replaces, so that a restore does not revive a revoked share or a used invitation. The zone
+/// also keeps its incarnation, so that peers do not mistake it for a twin.
 ///
 /// # Errors
 ///
@@ -460,6 +461,9 @@ pub fn session(zone: &Zone, context: Context) -> Session {
 #[compile_once]
 pub async fn keep_revocations(replaced: &dyn Settings, restored: &dyn Settings) -> Result<()> {
     let system = Context::system();
+    if let Some(own) = replaced.get(SETTING).await? {
+        restored.put(SETTING, Some(own.value), Expect::Any).await?;
+    }
     let valid = Register::<Reference>::open(replaced).await?;
     let references = Register::<Reference>::open(restored).await?;
     for (id, reference) in references.all().iter() {

@@ -140,7 +140,7 @@ impl Zone {
     ///
     /// # Errors
     ///
-    /// `Unsupported` if the zone has attached stores or records reads, because both create commits.
+    /// `Unsupported` if the zone has attached stores, because listing them creates commits.
     /// Otherwise the same as [`open`](Self::open).
     pub async fn open_to_read(
         stores: Stores,
@@ -156,7 +156,7 @@ impl Zone {
             .follow(vec![keys::all_service_rows(), mounts.clone()])
             .await?;
         shared.look_for_run_forks().await?;
-        read_audit::check_records_nothing(&shared).await?;
+        read_audit::follow(&shared).await?;
         if shared.first_row(mounts).await?.is_some() {
             return Err(Error::unsupported(
                 "a zone with attached stores can be read only on the node that serves it",

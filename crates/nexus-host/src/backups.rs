@@ -148,15 +148,8 @@ impl NodeBackups {
         self.host.environment.zone.clock.now()
     }
 
-    async fn back_up_to_own(
-        &self,
-        own: &OwnBucket,
-        zones: &ServedZones,
-        is_scheduled: bool,
-    ) -> Result<BackupInfo> {
-        // On request, copied contents are looked for again, so that removing a damaged one repairs it.
-        let skips_unchanged = is_scheduled || !own.is_shared();
-        let made = self.write_to_own(own, zones, skips_unchanged).await;
+    async fn back_up_to_own(&self, own: &OwnBucket, zones: &ServedZones) -> Result<BackupInfo> {
+        let made = self.write_to_own(own, zones, true).await;
         self.status.end_own(&own.uri.to_string(), &made).await;
         made
     }
@@ -240,16 +233,24 @@ impl NodeBackups {
 impl Backups for NodeBackups {
     async fn create(&self, zones: &ServedZones, ask: CreateBackup) -> Result<BackupInfo> {
         let named = ask.destination.as_deref();
-        if let Some(own) = self.own_if_named(named) {
-            return self.back_up_to_own(own, zones, false).await;
+        let own = self.own_if_named(named);
+        if let Some(own) = own.filter(|own| !own.is_shared()) {
+            return self.back_up_to_own(own, zones).await;
         }
         // Only a valid URL can be shown without its secrets.
-        let Some(uri) = named.and_then(|url| url.parse::<StoreUri>().ok()) else {
+        let Some(uri) = own
+            .map(|own| own.uri.clone())
+            .or_else(|| named?.parse().ok())
+        else {
             return self.write_to(named, zones).await;
         };
         let (who, destination) = (Context::system(), uri.to_string());
         let _attempt = self.begin(&who, &destination).await;
-        let made = self.write_to(named, zones).await;
+        let made = match own {
+            // Copied contents are looked for again, so that removing a damaged one repairs it.
+            Some(own) => self.write_to_own(own, zones, false).await,
+            None => self.write_to(named, zones).await,
+        };
         let outcome = match &made {
             Ok(backup) => backup.clone(),
             Err(error) => BackupInfo {
@@ -306,7 +307,7 @@ impl Backups for NodeBackups {
         let manifest = destination.repository.find(ask.id).await?;
         let backup = manifest.zone(&ask.name)?;
         let listed = zones.listed().await?;
-        if listed.iter().any(|it| it.name == ask.name && !it.destroyed) {
+        if !ask.foreign && listed.iter().any(|it| it.name == ask.name && !it.destroyed) {
             manifest.check_may_replace(self.origin)?;
         }
         zones.note_backup(destination.repository.info(&manifest).id);
@@ -366,13 +367,10 @@ impl Backups for NodeBackups {
     }
 
     async fn run_schedule(&self, zones: &ServedZones) {
-        let Some(own) = &self.settings.own_bucket else {
-            return;
-        };
-        if own.is_shared() {
-            self.note_newest(own).await;
-        }
-        if let Some(every) = self.settings.every {
+        if let (Some(own), Some(every)) = (&self.settings.own_bucket, self.settings.every) {
+            if own.is_shared() {
+                self.note_newest(own).await;
+            }
             schedule::run(self, own, zones, every).await;
         }
     }

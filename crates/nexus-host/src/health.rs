@@ -23,13 +23,8 @@ pub(crate) struct Probe(Mutex<Option<Arc<dyn ObjectStore>>>);
 
 impl Probe {
     pub(crate) async fn problems(&self, storage: &Storage) -> Vec<HealthProblem> {
-        let bucket = self.bucket_failure(storage).await.map(|why| {
-            HealthProblem::new(
-                Component::Bucket,
-                format!("The node cannot read its bucket: {why}"),
-                "check the bucket's server and the node's credentials; `nexus-node config check` tests both",
-            )
-        });
+        let failure = self.bucket_failure(storage).await;
+        let bucket = failure.as_deref().map(HealthProblem::unreadable_bucket);
         bucket.into_iter().chain(disk_problem(storage)).collect()
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
+use nexus_api::{Component, HealthProblem};
 use nexus_app::{Gauges, Sample, SampleValue};
 use nexus_automation::Counts;
 use nexus_kernel::Result;
@@ -22,6 +23,15 @@ impl Gauges for DriverGauges {
         let machine = self.2.sync_scope(|| machine::metrics(self.1.as_deref()));
         let all = self.0.metrics().into_iter().chain(machine);
         all.map(sample).collect()
+    }
+
+    // The cause is left out, because it can show the node's bucket to a tenant.
+    fn problems(&self) -> Vec<HealthProblem> {
+        Vec::from_iter(self.0.has_failing_uploads().then(|| HealthProblem::new(
+            Component::Bucket,
+            "Uploads to the bucket fail.",
+            "check that the bucket has room, and that the node may write to it; see the node's log",
+        )))
     }
 }
 

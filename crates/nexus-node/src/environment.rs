@@ -78,6 +78,7 @@ fn backup_settings(config: &Config, storage: &Storage) -> BackupSettings {
     let bucket = storage.bucket.clone().filter(|_| !config.read_only);
     let holder = format!("{} {}", host_name(), config.data.display());
     let among_others = storage.own_bucket().is_none().then(|| holder.clone());
+    let is_scheduled = among_others.is_none() || config.schedules_full_backups;
     BackupSettings {
         own_bucket: bucket.map(|uri| {
             Arc::new(OwnBucket::new(
@@ -86,7 +87,7 @@ fn backup_settings(config: &Config, storage: &Storage) -> BackupSettings {
                 among_others,
             ))
         }),
-        every: config.backup_every,
+        every: config.backup_every.filter(|_| is_scheduled),
         keep: config.backup_keep,
         is_moving: config.objects_from.is_some(),
         holder,

@@ -115,6 +115,13 @@ impl Accounts {
         Ok(())
     }
 
+    /// Reports the accounts whose master key the node lacks.
+    #[must_use]
+    pub fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        self.vault
+            .problems_of(&self.records, |it| Some(&it.refresh_token))
+    }
+
     /// Lists the accounts that the caller may see.
     pub async fn list(&self, who: &Context) -> Result<Vec<StoreAccount>> {
         let (is_admin, all) = (self.is_admin(who).await, self.records.all());

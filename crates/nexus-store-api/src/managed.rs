@@ -16,6 +16,11 @@ pub trait Managed: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the store is a bucket to which the latest upload has failed.
+    fn has_failing_uploads(&self) -> bool {
+        false
+    }
+
     /// Fails if the store is a bucket prefix that another node has taken over.
     async fn check_owner(&self) -> Result<()> {
         Ok(())

@@ -34,6 +34,12 @@ impl Monitor {
         open.flat_map(|driver| driver.metrics()).collect()
     }
 
+    /// Returns whether the latest upload to a bucket has failed.
+    pub fn has_failing_uploads(&self) -> bool {
+        let mut open = self.0.iter().filter_map(Weak::upgrade);
+        open.any(|driver| driver.has_failing_uploads())
+    }
+
     /// Like [`check_owner`](Self::check_owner), but sends no request until an upload or a backup
     /// has detected a takeover.
     pub async fn check_not_superseded(&self) -> Result<()> {

@@ -180,6 +180,7 @@ pub struct ReadLog {
     metastore: Arc<dyn Metastore>,
     rules: RwLock<BTreeMap<u64, Rule>>,
     is_recording: AtomicBool,
+    is_read_only: AtomicBool,
     state: Mutex<State>,
     digests: RandomState,
     /// What the next commit must write. A failed or cancelled commit leaves it, and it may be repeated.
@@ -194,6 +195,7 @@ impl ReadLog {
             metastore,
             rules: RwLock::default(),
             is_recording: AtomicBool::new(false),
+            is_read_only: AtomicBool::new(false),
             state: Mutex::default(),
             digests: RandomState::new(),
             unsent: tokio::sync::Mutex::default(),
@@ -204,6 +206,21 @@ impl ReadLog {
     /// Returns whether the reads of any directory are recorded.
     pub fn is_recording(&self) -> bool {
         self.is_recording.load(Ordering::Acquire)
+    }
+
+    /// Refuses the reads that must be recorded, so that a follower passes them to the leader.
+    pub fn set_read_only(&self) {
+        self.is_read_only.store(true, Ordering::Release);
+    }
+
+    /// Fails if some reads must be recorded, and only another process can do that.
+    pub fn check_can_record(&self) -> Result<()> {
+        match self.is_recording() && self.is_read_only.load(Ordering::Acquire) {
+            true => Err(Error::unsupported(
+                "an audited directory can be read only on the node that serves its zone",
+            )),
+            false => Ok(()),
+        }
     }
 
     pub fn rules(&self) -> BTreeMap<u64, Rule> {
@@ -283,6 +300,7 @@ impl ReadLog {
 
     /// Records a read. It may be answered once this returns.
     pub async fn append(&self, id: u64, read: ReadRecord, now: Timestamp) -> Result<()> {
+        self.check_can_record()?;
         let is_behind =
             |state: &State| state.failure.is_some() || state.waiting.len() >= WAITING_MAX;
         if is_behind(&self.state.lock()) {
@@ -309,6 +327,18 @@ impl ReadLog {
         let is_done = |state: &State| state.committed >= newest && state.failure.is_none();
         if is_done(&self.state.lock()) {
             return Ok(());
+        }
+        self.commit(&mut unsent).await
+    }
+
+    /// Works like [`flush`](Self::flush), but may use the reserve of a full disk, which readers must not.
+    pub async fn flush_into_reserve(&self) -> Result<()> {
+        if self.flush().await.is_ok() {
+            return Ok(());
+        }
+        let mut unsent = self.unsent.lock().await;
+        if !unsent.iter().any(|op| matches!(op, Op::Delete(_))) {
+            unsent.push(Op::Delete(Bytes::from_static(keys::ROOM)));
         }
         self.commit(&mut unsent).await
     }

@@ -115,13 +115,19 @@ fn the_newer_of_two_nodes_is_refused_until_it_is_chosen_and_a_lost_one_is_replac
     for home in &homes[2..] {
         home.knows_admin_key(live.key());
     }
-    live.kill();
+    assert!(live.stop().success());
     sh(
         homes[1].folder(),
         &format!("cp -a data {}", homes[2].data().display()),
     );
 
-    let (live, twin) = (homes[1].start(), homes[2].start());
+    let live = homes[1].start();
+    let reader = homes[2].start_with(&[("NEXUS_READ_ONLY", "true")]);
+    ok(&reader.cli(), "ls /specs");
+    refused(&reader.cli(), "zones leave team --force", "read-only");
+    reader.kill();
+
+    let twin = homes[2].start();
     let choose = await_refusal(&twin);
     until(&hq, "zones status team", |it| {
         it.contains("Two nodes act as")
@@ -129,6 +135,8 @@ fn the_newer_of_two_nodes_is_refused_until_it_is_chosen_and_a_lost_one_is_replac
     assert!(said(&hq.run(["doctor"])).contains("Two nodes act as the peer alice"));
     ok(&twin.cli(), "write /team/from-twin text");
     ok(&live.cli(), "write /team/from-live text");
+    // This ends the long poll that began at the restart.
+    ok(&hq, "write /team/from-hq text");
     await_file(&hq, "/team/from-live");
     hq.fails(["cat", "/team/from-twin"]);
 

@@ -96,4 +96,12 @@ fn a_failed_backup_shows_until_one_succeeds_in_its_destination() {
     fs::remove_dir(obstacle).unwrap();
     cli.ok(["backup", folder.name()]);
     assert_eq!(failure(&cli), "");
+
+    fs::write(folder.content(&large(1)), "damaged").unwrap();
+    cli.fails(["backup", "check", folder.name()]);
+    cli.ok(["backup", folder.name()]);
+    assert!(failure(&cli).contains("is damaged"));
+    fs::remove_file(folder.content(&large(1))).unwrap();
+    cli.ok(["backup", folder.name(), "--check"]);
+    assert_eq!(failure(&cli), "");
 }

@@ -66,6 +66,11 @@ fn an_encrypted_bucket_reveals_no_file_and_restores_a_lost_node() {
         cli.fails(["backup", "./a?client_encryption=true"])
             .contains("needs a master key")
     );
+    assert!(super::said(&cli.run(["backup", "status"])).contains("needs a master key"));
+    assert!(
+        cli.fails(["backup", "./a?encryption=true"])
+            .contains("end its path")
+    );
     node.stop();
     for secret in [MARKER, blake3::hash(text.as_bytes()).to_hex().as_str()] {
         assert!(visible(&s3, "plain/").contains(secret));

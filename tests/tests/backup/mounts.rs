@@ -1,5 +1,7 @@
 //! Tests for what the restore of one zone keeps of its mode and its mounts.
 
+use std::path::Path;
+
 use nexus_tests::{Cli, Home};
 
 use super::{json, said};
@@ -13,8 +15,8 @@ fn all(cli: &Cli, lines: &str) {
 
 #[test]
 fn a_restored_zone_keeps_its_mode_and_newer_mounts_or_names_them() {
-    let (home, elsewhere) = (Home::new(), Home::new());
-    let (node, stranger) = (home.start(), elsewhere.start());
+    let home = Home::new();
+    let node = home.start();
     let cli = node.cli();
     all(
         &cli,
@@ -59,17 +61,26 @@ fn a_restored_zone_keeps_its_mode_and_newer_mounts_or_names_them() {
     );
     all(&cli, "zones restore part --replace --from ./saved");
     assert!(cli.fails(["write", "/top/part/g", "new"]).contains("quota"));
+    assert_is_foreign_elsewhere(&cli.folder().join("saved"));
+}
 
-    let (other, saved) = (stranger.cli(), cli.folder().join("saved"));
+fn assert_is_foreign_elsewhere(saved: &Path) {
+    let home = Home::new();
+    let node = home.start();
+    let other = node.cli();
     all(&other, "zones create team --at /team; write /team/f own");
-    let refusal = other.fails([
+    let restore = [
         "zones",
         "restore",
         "team",
         "--replace",
         "--from",
         saved.to_str().unwrap(),
-    ]);
+    ];
+    let refusal = other.fails(restore);
     assert!(refusal.contains("another node or cluster"), "{refusal}");
     assert_eq!(other.ok(["cat", "/team/f"]), "own");
+    // The report names the mount of `lib`, a zone that this node lacks.
+    let report = said(&other.run(restore.into_iter().chain(["--foreign"])));
+    assert_eq!(other.ok(["cat", "/team/docs/f"]), "old", "{report}");
 }

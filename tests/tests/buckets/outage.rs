@@ -7,7 +7,7 @@ use nexus_testkit::faults::{Fault, FaultyLink};
 use nexus_tests::{Home, Node, Polling, Random, WAIT_MAX};
 
 use super::{CREDENTIALS, Files, S3, lose_cache, uri};
-use crate::doctor::risks;
+use crate::doctor::{risks, wait_for_risk};
 
 /// A bucket behind a network link that the test can interrupt.
 struct Distant {
@@ -80,6 +80,27 @@ fn a_write_waits_for_a_bucket_that_is_away() {
 fn what_was_written_while_a_bucket_was_away_reaches_it() {
     let (bucket, home) = (Distant::start(), Home::new());
     let node = bucket.node(&home, "journal");
+    bucket.link.choose(|asked| match asked.method == "PUT" {
+        true => Fault::Refused {
+            status: 403,
+            retry_after: None,
+        },
+        false => Fault::None,
+    });
+    node.http()
+        .write("/refused", Random::new(99).content(20_000))
+        .ok();
+    wait_for_risk(&node.cli(), "bucket", "Uploads to the bucket fail");
+    bucket.link.heal();
+    Polling::by_request().until("uploads work again", || {
+        !node
+            .http()
+            .get("/api/v2/problems")
+            .ok()
+            .text()
+            .contains("Uploads")
+    });
+
     let lost = bucket.go_away();
     let files = Files::write_to(&node);
     lost.recv_timeout(WAIT_MAX).expect("the node tries");

@@ -89,7 +89,7 @@ fn a_cluster_moves_to_a_bucket_one_member_at_a_time() {
         let search = "grep -rls OnlyInTheBucket . || true";
         assert_eq!(sh(&cluster.home(node).data(), search), "");
     }
-    patiently(&cli, "erase --yes /new");
+    assert!(!patiently(&cli, "--json erase --yes /new").contains("scheduled backups"));
     s3.wait_for_blobs("p/", 1);
 
     write(&cluster, 0, "/large", &large);
@@ -209,7 +209,10 @@ fn zones_in_a_bucket_are_backed_up_restored_and_destroyed() {
     cluster.start_with(0, &settings(&store));
     patiently(&cli, "zone create team");
     cli.ok(["write", "/zone:team/a", &content]);
-    assert!(cli.fails(["backup", &store]).contains("another prefix"));
+    assert!(
+        !cli.ok(["--json", "backup", "status"])
+            .contains("every_seconds")
+    );
     cli.ok("backup ./saved --check".split(' '));
     cli.ok(["write", "/zone:team/a", &text("later")]);
     cli.ok("zone restore team --replace --from ./saved".split(' '));
@@ -402,4 +405,5 @@ fn a_cluster_backs_up_by_itself_and_collection_spares_the_backup() {
         &format!("zones restore team --replace --backup {}", last["id"]),
     );
     assert!(cli.ok(["cat", "/zone:team/a"]) == text("kept"));
+    assert!(patiently(&cli, "--json --zone team erase --yes /a").contains("scheduled backups"));
 }

@@ -85,7 +85,7 @@ fn memories_work_through_a_follower_and_what_is_forgotten_leaves_its_cache() {
     assert_eq!(shown(), "");
 }
 
-/// A follower that has served a file stops doing so once its reads are recorded.
+/// A follower that has served a file stops doing so once its reads are recorded, and still serves others.
 fn check_reads_are_recorded(cluster: &Cluster, follower: usize) {
     let (cli, follower) = (cluster.cli_at_any(), [cluster.http(follower)]);
     patiently(&cli, "write -p /audited/f text");
@@ -93,6 +93,17 @@ fn check_reads_are_recorded(cluster: &Cluster, follower: usize) {
     patiently(&cli, "audit start /audited --keep 1d");
     ask(&follower[0], "GET", &file("/audited/f"), b"").ok();
     assert!(patiently(&cli, "audit reads").contains("read  /audited/f"));
+    patiently(&cli, "write /audited/g text");
+    patiently(&cli, "write /unaudited text");
+    agreed(&follower, &file("/unaudited")).ok();
+    for target in [
+        &file("/audited/g"),
+        "/api/v2/grep?pattern=text&path=/audited",
+    ] {
+        assert!(!is_of_a_follower(
+            &ask(&follower[0], "GET", target, b"").ok()
+        ));
+    }
 }
 
 #[test]

@@ -160,6 +160,8 @@ fn a_zone_that_has_moved_says_where_it_went() {
     old.kill();
     ok(&node.cli(), "write /partner/g x");
     assert!(ok(&node.cli(), "zone peers").contains(new.url()));
+    new.kill();
+    crate::doctor::wait_for_risk(&node.cli(), "sites", "does not answer");
 }
 
 #[test]

@@ -120,6 +120,7 @@ fn offboarding_ends_and_hands_over_everything_of_one_person() {
         ok(&bob, line);
     }
     assert!(ok(&bob, "tasks next /jobs").ends_with('1'));
+    assert_says(&ok(&admin, "users offboard cy"), &["(first admin key)"]);
     check_log(&admin);
     check_last_administrator(&admin);
 }

@@ -179,6 +179,10 @@ fn roles_and_authors_belong_to_users_and_not_to_voters() {
     ok(&a, "unshare /team --with @site.b/ann");
     assert_eq!(patiently(|| anns[1].read("/team/f")).status, 403);
 
+    let cy = ok(&b, "keys create cy --rights admin");
+    ok(&sites.node(1).cli_with(&cy), "zones share /team --peer x");
+    assert_has(&ok(&b, "users offboard cy"), "invitation to the share");
+
     let key = ok(&b, "--zone team keys create bob --rights read-write");
     for site in 0..2 {
         let bob = sites.node(site).http().with_key(&key);

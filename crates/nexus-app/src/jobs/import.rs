@@ -31,6 +31,8 @@ enum Source {
     Backup {
         destination: Option<String>,
         id: Option<u64>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        foreign: bool,
     },
     Upload,
 }
@@ -85,7 +87,11 @@ impl Jobs {
                 (
                     request.name,
                     request.replace,
-                    Source::Backup { destination, id },
+                    Source::Backup {
+                        destination,
+                        id,
+                        foreign: request.foreign,
+                    },
                 )
             }
             ImportRequest::Upload(request, archive) => {
@@ -146,12 +152,20 @@ impl Import {
         }
         zones.job = job.clone();
         requester.report = match (&self.source, requester.upload.take()) {
-            (Source::Backup { destination, id }, _) => {
+            (
+                Source::Backup {
+                    destination,
+                    id,
+                    foreign,
+                },
+                _,
+            ) => {
                 let request = ask!(RestoreZone {
                     name: self.zone.clone(),
                     destination: destination.clone(),
                     id: id.or(job.read(|it| it.job.progress.get(BACKUP).copied())),
                     replace: self.replace,
+                    foreign: *foreign,
                 });
                 backups.restore(&zones, who, request).await?
             }

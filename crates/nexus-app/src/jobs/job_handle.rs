@@ -247,7 +247,7 @@ impl JobHandle {
                 registry
                     .damage
                     .note_clean(self.read(|it| it.job.started))
-                    .await
+                    .await;
             }
         }
     }

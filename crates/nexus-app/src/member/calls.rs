@@ -26,7 +26,7 @@ use prost::Message;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::health::HealthCall;
+use super::health_call::HealthCall;
 use super::{Entered, MemberZones, Patience, Route, refusals};
 use crate::errors::{in_zone, moving, stopping};
 use crate::site_groups::HolderCall;

@@ -10,10 +10,10 @@ use nexus_api::{Component, HealthProblem};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_placement::{Member, NodeId, Replicas};
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::MemberZones;
+use super::health_call::HealthCall;
 use super::versions::is_from_older;
 use crate::zones::Owner;
 
@@ -25,26 +25,6 @@ const PING_FOR: Duration = Duration::from_secs(3);
 const RETRANSMISSION: Duration = Duration::from_millis(200);
 /// A link is bad if more calls than this took that much longer than the fastest.
 const DELAYED_MAX: usize = 4;
-
-/// What members ask each other about their health.
-#[derive(Serialize, Deserialize)]
-pub(super) enum HealthCall {
-    /// Returns the member's wall clock.
-    Time,
-    /// Returns the problems of the member, and of its links to these others.
-    Problems { check: bool, links: Vec<NodeId> },
-    /// Returns whether the member could lead zones whose contents are in this bucket.
-    CanTakeOver(String),
-}
-
-impl HealthCall {
-    pub(super) const fn time_limit(&self) -> Duration {
-        match self {
-            Self::Time | Self::Problems { check: false, .. } => Duration::from_secs(3),
-            _ => Duration::from_secs(10),
-        }
-    }
-}
 
 impl MemberZones {
     #[compile_once]

@@ -10,7 +10,7 @@ use nexus_macros::compile_once;
 use nexus_placement::{BUCKET_SETTING, NodeId};
 
 use super::MemberZones;
-use super::health::HealthCall;
+use super::health_call::HealthCall;
 
 /// The numbers of tests in a row after which a member stands aside, and after which it returns.
 const TESTS_TO_LEAVE: u8 = 2;

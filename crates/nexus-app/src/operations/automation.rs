@@ -64,7 +64,20 @@ async fn add_hook(call: Call, request: AddHook) -> Result<nexus_api::Hook> {
     .await
 }
 
+async fn enable_plugin(call: Call, request: EnablePlugin) -> Result<nexus_api::PluginInfo> {
+    let bulk_reads = check_members_observe_reads(&call).await;
+    changed(
+        call,
+        (request, bulk_reads),
+        |it, files, (request, bulk_reads)| {
+            Box::pin(it.hooks.enable_plugin_with(files, request, bulk_reads))
+        },
+    )
+    .await
+}
+
 pub(super) fn serve(table: &mut Table) {
+    table.serve(enable_plugin);
     table.serve(add_hook);
     table.handle(|call, request: Inspect| async move {
         call.services()?
@@ -115,7 +128,6 @@ pub(super) fn serve(table: &mut Table) {
         CreateExporter => it.exporters.create(files, request);
         RemoveExporter => it.exporters.remove(files, &request.name);
         RemoveHook => it.hooks.remove(files, &request.name);
-        EnablePlugin => it.hooks.enable_plugin(files, request);
         DisablePlugin => it.hooks.disable_plugin(files, &request.name);
     }
 }

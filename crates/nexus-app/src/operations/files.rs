@@ -70,6 +70,8 @@ fn searches(table: &mut Table) {
         ))
     });
     table.stream(|call, Items(request): Items<Grep>| async move {
+        // Once results flow, a follower can no longer pass the request to the leader.
+        call.files.check_can_record_reads()?;
         let query = convert!(GrepQuery {
             at: At::try_from(&request.at)?,
             path: or_root(request.path),

@@ -32,6 +32,7 @@ pub(super) fn serve(table: &mut Table) {
                 destination: request.destination,
                 id: request.id,
                 replace: request.replace,
+                foreign: request.foreign,
             }));
             jobs(&call)
                 .await?

@@ -45,7 +45,6 @@ async fn problems(call: Call, request: ListProblems) -> Result<Vec<HealthProblem
     let Some(zones) = &zone.services.zones else {
         return Ok(zone.problems(check).await);
     };
-    zones.entries().permit_life_cycle(call.context()).await?;
     let gathering = async {
         Ok(match &zone.services.member {
             Some(member) => member.problems_of_all(check).await,

@@ -72,11 +72,13 @@ impl Zones {
                     return (describe(zones, &paused, Some(&cut)), Some(cut));
                 }
                 Ok(outdated) => root.release_cut(outdated).await,
+                // Backups must keep succeeding during an upgrade, and are no worse than before it.
+                Err(error) if error.kind() == Kind::Unsupported => {
+                    tracing::warn!(%error, "the backup saves the zones one by one");
+                    return (describe(zones, &changed, None), None);
+                }
                 Err(error) => {
                     failure = error;
-                    if failure.kind() == Kind::Unsupported {
-                        break;
-                    }
                     tokio::time::sleep(RETRY_AFTER * attempt).await;
                 }
             }

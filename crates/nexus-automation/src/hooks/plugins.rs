@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::{CallPlugin, EnablePlugin, HookFailure, HookTime, PluginInfo, PluginOutput};
-use nexus_fs::Session;
+use nexus_fs::{BULK_READ, Session};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{HookCall, Plugin, PluginFiles, Service, Verdict};
@@ -239,6 +239,17 @@ impl Hooks {
 
     /// Enables a plugin, or replaces the enabled version of a plugin with the same name.
     pub async fn enable_plugin(&self, files: &Session, ask: EnablePlugin) -> Result<PluginInfo> {
+        self.enable_plugin_with(files, ask, Ok(())).await
+    }
+
+    /// Enables a plugin. `bulk_reads` says whether it may have a hook with the action `bulk-read`.
+    #[doc(hidden)]
+    pub async fn enable_plugin_with(
+        &self,
+        files: &Session,
+        ask: EnablePlugin,
+        bulk_reads: Result<()>,
+    ) -> Result<PluginInfo> {
         files.check_administers().await?;
         let directory = nexus_fs::normalize(&ask.directory)?.to_owned();
         let below = |name: &str| nexus_api::path::join(&directory, name);
@@ -251,6 +262,10 @@ impl Hooks {
             Error::invalid("the manifest is not text; save it as UTF-8").with("path", &path)
         })?;
         let manifest: Manifest = yaml::parse(&path, &text)?;
+        let is_bulk = |hook: &Declared| hook.actions.iter().any(|it| it == BULK_READ);
+        if manifest.hooks.iter().any(is_bulk) {
+            bulk_reads?;
+        }
         let (name, component) = (manifest.name, below(&manifest.component));
         check_label(Installed::NOUN, &name)?;
         let bytes = self.relay.read(files, &component, Wanted::Whole).await?;

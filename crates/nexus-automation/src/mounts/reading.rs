@@ -324,7 +324,7 @@ impl Reading {
             let mut inside = mounts_at(&tree, &zone, time).await?.into_iter();
             match inside.find(|(it, _)| self.mount.via.starts_with(&it.via)) {
                 Some((next, is_subzone)) if is_subzone || self.of.scope.crosses(&next.path) => {
-                    zone = next
+                    zone = next;
                 }
                 Some(_) => return Ok(None),
                 // The clocks of the zones differ, or that state cannot be read.

@@ -4,10 +4,10 @@
 use clap::{Args, Subcommand};
 use nexus_api::{
     BackupInfo, CheckBackup, CreateBackup, GetBackupStatus, ListBackups, PruneBackups,
-    PrunedBackups, RestoreReport, ask,
+    PrunedBackups, RecordBackup, RestoreReport, ask,
 };
-use nexus_backup::Repository;
-use nexus_client::{Error, Result};
+use nexus_backup::{CHECK_OF, Repository};
+use nexus_client::{Error, Kind, Result};
 
 use crate::advice;
 use crate::app::App;
@@ -113,8 +113,8 @@ impl Backup {
         }
         if self.check {
             let checked = self.place.check(app, Some(made.id)).await;
-            if made.problems.is_empty() && (checked.is_err() || app.exit == Exit::Corrupt) {
-                let why = format!("backup {} did not pass its check", made.id);
+            if made.problems.is_empty() && checked.is_err() {
+                let why = format!("backup {} could not be checked", made.id);
                 folder::record_failure(&app.client().await?, made.destination, why).await;
             }
             checked?;
@@ -152,7 +152,7 @@ impl Place {
         let (client, destination) = (app.client().await?, self.destination.clone());
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("backing up");
-        let made = match folder::open(destination.as_deref(), true).await? {
+        let made = match folder::open_to_write(&client, destination.as_deref()).await? {
             Some(folder) => folder::back_up(&client, &folder, &bar).await,
             None => client.call(ask!(CreateBackup { destination })).await,
         };
@@ -160,15 +160,19 @@ impl Place {
         made
     }
 
-    async fn list(&self, app: &mut App) -> Result<()> {
+    async fn backups(&self, app: &mut App) -> Result<Vec<BackupInfo>> {
         let destination = self.destination.clone();
-        let all = match self.folder().await? {
-            Some(folder) => folder.list().await?,
+        match self.folder().await? {
+            Some(folder) => folder.list().await,
             None => {
                 let client = app.client().await?;
-                client.call(ask!(ListBackups { destination })).await?
+                client.call(ask!(ListBackups { destination })).await
             }
-        };
+        }
+    }
+
+    async fn list(&self, app: &mut App) -> Result<()> {
+        let all = self.backups(app).await?;
         if all.is_empty() {
             report::note("there is no finished backup in this destination");
         }
@@ -184,7 +188,45 @@ impl Place {
             None => client.call(ask!(CheckBackup { destination, id })).await,
         };
         bar.end();
+        let is_intact = match &reports {
+            Ok(reports) => Some(reports.iter().all(|it| it.problems.is_empty())),
+            Err(error) => (error.kind() == Kind::Corrupt).then_some(false),
+        };
+        if let Some(is_intact) = is_intact
+            && let Err(error) = Box::pin(self.record_check(app, id, is_intact)).await
+        {
+            report::warn(&format!("the node did not record the check: {error}"));
+        }
         show_reports(app, &reports?, "checked")
+    }
+
+    /// Tells the node the result of a check of the newest backup, unless that lists problems itself.
+    async fn record_check(&self, app: &mut App, id: Option<u64>, is_intact: bool) -> Result<()> {
+        let newest = self.backups(app).await?.pop();
+        let Some(newest) =
+            newest.filter(|it| it.problems.is_empty() && id.is_none_or(|id| id == it.id))
+        else {
+            return Ok(());
+        };
+        let (client, destination) = (
+            app.client().await?,
+            format!("{CHECK_OF}{}", newest.destination),
+        );
+        if !is_intact {
+            let why = format!(
+                "backup {} is damaged; remove the damaged data, and back up with --check",
+                newest.id
+            );
+            folder::record_failure(&client, destination, why).await;
+            return Ok(());
+        }
+        // An older node would take this record for a backup, but never has such a failure.
+        let failures = client.call(GetBackupStatus::default()).await?.error;
+        if failures.is_some_and(|all| all.contains(&destination)) {
+            let backup = ask!(BackupInfo { destination });
+            client.call(ask!(RecordBackup { backup })).await?;
+        }
+        Ok(())
     }
 
     async fn prune(&self, app: &mut App, keep: u32) -> Result<()> {

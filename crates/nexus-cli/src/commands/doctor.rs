@@ -137,12 +137,13 @@ impl Doctor {
                  limited to a prefix",
             ));
         }
-        risks.extend(health::risks(client).await?);
+        risks.extend(health::risks(client, &me.zone).await?);
         if me.zone != ROOT_ZONE {
             risks.extend(self.examine_zone(&Zone::enter(app, me.zone).await?).await?);
             return Ok(());
         }
-        if self.wants(Check::Bucket) && risks.iter().any(|it| it.check == Check::Bucket) {
+        let is_outage = |it: &Risk| it.check == Check::Bucket && it.zone.is_none();
+        if self.wants(Check::Bucket) && risks.iter().any(is_outage) {
             note("the checks within zones are skipped until the bucket can be read");
         } else {
             if self.wants(Check::Bucket) {
@@ -182,7 +183,7 @@ impl Doctor {
             let examining = async {
                 // The node's list lacks the zones that were closed, and has tested none but the root zone.
                 if zone.name != ROOT_ZONE {
-                    let own = health::risks(&zone.client).await?;
+                    let own = health::risks(&zone.client, &zone.name).await?;
                     risks.retain(|it| it.zone.as_ref() != Some(&zone.name) && !own.contains(it));
                     risks.extend(own);
                 }
@@ -207,6 +208,9 @@ impl Doctor {
         let mut risks = Vec::new();
         if self.wants(Check::Personal) {
             risks.extend(personal::risks(zone).await?);
+        }
+        if self.wants(Check::Sites) {
+            risks.extend(health::of_peers(zone).await?);
         }
         if self.wants(Check::Retention) {
             risks.extend(retention(zone).await?);
@@ -308,7 +312,9 @@ async fn backup(client: &Client, now: Timestamp) -> Result<Option<Risk>> {
     };
     let fix = match status.every_seconds {
         Some(_) => "backup",
-        None => "backup ~/nexus-backups    # better: a folder on another disk, or a bucket",
+        None => {
+            "backup ~/nexus-backups    # better: another disk or a bucket; if the contents are in a bucket, set backup.every"
+        }
     };
     let fix = format!("{} {fix}", advice::on_node());
     Ok(Some(Check::Backup.risk(problem, fix)))

@@ -123,6 +123,10 @@ impl Managed for Background {
         self.zone.bucket.metrics().into_iter().chain(own).collect()
     }
 
+    fn has_failing_uploads(&self) -> bool {
+        self.zone.objects.has_failing_uploads()
+    }
+
     fn is_moving(&self) -> bool {
         self.task.is_some() && self.zone.old().is_some()
     }

@@ -17,10 +17,10 @@ use nexus_kernel::{Error, Guard, Op, Outcome, PutMode, Result, Revision, Value};
 use parking_lot::Mutex;
 
 use super::index::{self, BINDING, Binding, COMMITS, LOCATION, unchanged, use_reserve};
-use super::objects::{BLOBS, MARK_PREFIX, PAGE, WRITERS, blobs_at, epoch_of};
+use super::objects::{BLOBS, PAGE, WRITERS, blobs_at, epoch_of};
 use super::{Zone, error};
 use crate::error::{emptied, read_only};
-use crate::owner::{MARK, RECORDS};
+use crate::owner::{MARK, MARK_PREFIX, RECORDS};
 
 /// How long a request waits for an epoch to begin.
 const BEGIN_WITHIN: Duration = Duration::from_secs(60);

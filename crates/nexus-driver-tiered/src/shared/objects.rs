@@ -2,17 +2,18 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{Blob, Kind, ObjectKey, ObjectMeta, ObjectStore, PutMode, PutOptions, Result};
 use nexus_service_api::helpers::none_if;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::error::unreachable;
 use super::{SharedBucket, count};
 
-/// The text of the mark, up to the id of the zone's binding.
-pub(crate) const MARK_PREFIX: &str = "Nexus shared bucket 1: ";
 /// The folder of the blobs, which are named `EPOCH-COMMITS-RANDOM`.
 pub(super) const BLOBS: &str = "blobs/";
 /// The folder of the empty writer records, which are named `EPOCH-TOKEN`.
@@ -24,6 +25,8 @@ pub(super) const RETIRED_ZONES: &str = "retired/";
 
 pub(super) const PAGE: usize = 1_000;
 const DELETES_AT_A_TIME: usize = 16;
+/// A failed upload is not repeated, so in an idle zone only time can end its report.
+const FAILURE_REPORTED_FOR: Duration = Duration::from_secs(60);
 
 /// Returns the start of the name of a blob that is uploaded after `commits` commits of `epoch`.
 pub(super) fn blobs_at(epoch: u64, commits: u64) -> String {
@@ -42,12 +45,15 @@ pub(super) fn epoch_of(name: &str) -> Option<u64> {
 pub(super) struct Objects {
     bucket: Arc<SharedBucket>,
     folder: String,
+    /// When the latest upload ended, if it failed.
+    failed_at: Mutex<Option<Instant>>,
 }
 
 impl Objects {
     pub(super) fn of(bucket: &Arc<SharedBucket>, id: &str) -> Self {
         Self {
             bucket: Arc::clone(bucket),
+            failed_at: Mutex::default(),
             folder: match id {
                 "" => String::new(),
                 _ => format!("zones/{id}/"),
@@ -76,7 +82,9 @@ impl Objects {
 
     pub(super) async fn store(&self) -> Result<&Arc<dyn ObjectStore>> {
         let connect = &self.bucket.config.connect;
-        self.checked(self.bucket.connected.get_or_try_init(connect).await)
+        let connected = self.bucket.connected.get_or_try_init(connect).await;
+        // Connecting includes a test upload.
+        self.checked(connected.inspect_err(|_| *self.failed_at.lock() = Some(Instant::now())))
     }
 
     pub(super) async fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Result<()> {
@@ -85,7 +93,15 @@ impl Objects {
             mode,
             ..PutOptions::default()
         };
-        self.checked(self.store().await?.put(&key, body, options).await.map(drop))
+        let outcome = self.store().await?.put(&key, body, options).await;
+        *self.failed_at.lock() = outcome.is_err().then(Instant::now);
+        self.checked(outcome.map(drop))
+    }
+
+    pub(super) fn has_failing_uploads(&self) -> bool {
+        self.failed_at
+            .lock()
+            .is_some_and(|it| it.elapsed() < FAILURE_REPORTED_FOR)
     }
 
     pub(super) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Option<Blob>> {

@@ -64,6 +64,9 @@ impl Site {
             let successor = successor.map(|it| names_here(&format!("user:{it}")).remove(0));
             self.hand_over_all(&who, &actors, successor.as_deref(), &mut report)
                 .await?;
+            if order.was_admin && order.is_in_tree && !is_home {
+                self.name_keys_from_split(&mut report)?;
+            }
             if state.mode(&self.node.mechanisms()) == nexus_api::Consistency::Eventual {
                 report.undecided("each site of this eventual zone has its own users; offboard the person there too".into());
             }
@@ -82,6 +85,17 @@ impl Site {
         })
     }
 
+    /// A split prints an admin key of the subzone, which belongs to no person.
+    fn name_keys_from_split(&self, report: &mut Report) -> Result<()> {
+        let keys = format!("nexus --zone {} keys", self.state.name);
+        for key in self.node.people()?.keys_of(FIRST_ADMIN) {
+            report.undecided(format!(
+                "they may have seen {key}; if so, run `{keys} create admin --rights admin` and `{keys} revoke ID`"
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the names that an actor of the zone `home` has here. The first is the one for roles.
     pub(super) fn names_of(&self, actor: &str, home: &str, site: Option<&str>) -> Vec<String> {
         if home == self.state.name {
@@ -89,7 +103,8 @@ impl Site {
         }
         let label = site.map_or_else(|| home.to_owned(), |site| names::home_at_site(site, home));
         let mut all = vec![names::of_actor(actor, |id| guest::qualify(&label, id))];
-        all.extend((label == ROOT_ZONE).then(|| [actor, ROOT_ADMINISTRATOR_SUFFIX].concat()));
+        // The root administrators of all sites have the same suffix.
+        all.extend((home == ROOT_ZONE).then(|| [actor, ROOT_ADMINISTRATOR_SUFFIX].concat()));
         all
     }
 

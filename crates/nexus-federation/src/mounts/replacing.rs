@@ -59,6 +59,7 @@ impl Site {
                 replaced.mounts.push(ReplacedMount { mount, path, peer });
             }
         }
+        self.note_read_audits(&mut replaced).await?;
         Ok(replaced)
     }
 
@@ -115,7 +116,9 @@ impl Site {
             } => {
                 state.check_not_shared()?;
                 let mode = replaced.as_ref().map(|it| it.mode);
-                let mut lost = self.keep_mounts(replaced.unwrap_or_default()).await?;
+                let replaced = replaced.unwrap_or_default();
+                let mut lost = self.keep_read_audits(&replaced).await?;
+                lost.extend(self.keep_mounts(replaced).await?);
                 lost.extend(self.keep_mode(mode, has_sites).await?);
                 lost.extend(self.exchange_rules().await);
                 Ok(encode(lost))
@@ -299,7 +302,7 @@ impl Site {
         match (&mount.target, old.peer.clone()) {
             (Target::Zone(name), _) => self.check_no_cycle(name, mount.root.is_none()).await?,
             (Target::Peer(name), Some(peer)) => {
-                drop(state.peers.put(&who, name, || Ok(peer)).await?)
+                drop(state.peers.put(&who, name, || Ok(peer)).await?);
             }
             _ => {}
         }

@@ -92,6 +92,8 @@ impl Roster {
     /// Sends a message to a site that has an address.
     #[compile_once]
     pub(super) async fn dial(&self, to: SiteId, channel: u32, body: Bytes) -> Result<Bytes> {
+        let is_shared = self.root.node.has_shared_stores();
+        self.root.state.check_not_read_only_node(is_shared)?;
         let incarnation = self.root.stated_incarnation().await?;
         let reply = self
             .exchange(

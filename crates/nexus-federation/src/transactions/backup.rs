@@ -1,6 +1,7 @@
 //! A [cut](super::cut) at which each zone holds its state until a backup exports it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use nexus_fs::HeldState;
@@ -8,7 +9,7 @@ use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::cut::PAUSED_FOR;
 use super::hold::{HELD_FOR, too_slow};
@@ -17,6 +18,8 @@ use crate::site::{Feature, Site};
 use crate::transport::calls::{Call, not_applied};
 
 const ZONES_AT_ONCE: usize = 64;
+/// A client that hangs must not stop garbage collection for good. One that is slow takes another cut.
+const RENEWED_FOR: Duration = Duration::from_secs(6 * 60 * 60);
 
 /// The reply of each zone to a step.
 type Replies = Vec<(String, Result<Option<u64>>)>;
@@ -102,9 +105,10 @@ impl Site {
     fn keep_renewing(&self, cut: String, zones: BTreeSet<String>) -> oneshot::Sender<()> {
         let (site, (renewing, mut ended)) = (self.node.downgrade(), oneshot::channel::<()>());
         tokio::spawn(async move {
-            let mut step = BackupStep::Renew;
+            let (mut step, begun) = (BackupStep::Renew, Instant::now());
             while matches!(step, BackupStep::Renew) {
-                if timeout(HELD_FOR / 4, &mut ended).await.is_ok() {
+                if timeout(HELD_FOR / 4, &mut ended).await.is_ok() || begun.elapsed() > RENEWED_FOR
+                {
                     step = BackupStep::Release;
                 }
                 let Some(site) = site() else { return };

@@ -39,6 +39,7 @@ pub(crate) struct Order {
     pub by: String,
     /// The user, their agents and their delegates, as the home zone names them.
     pub actors: BTreeSet<String>,
+    pub was_admin: bool,
     /// Whether the zone is the home zone, or one of its subzones at any depth.
     pub is_in_tree: bool,
     /// The site of the home zone, if that site joined this zone as a replica.

@@ -208,6 +208,9 @@ pub struct Replaced {
     pub(crate) mode: Consistency,
     pub(crate) references: Vec<ReplacedReference>,
     pub(crate) mounts: Vec<ReplacedMount>,
+    /// The rules of its own audited directories, with their paths at that time.
+    pub(crate) read_audits: Vec<nexus_fs::ReadAuditRule>,
+    pub(crate) had_recorded_reads: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -252,6 +252,8 @@ impl PeerClient {
         if self.state.is_copy {
             return Ok(());
         }
+        self.state
+            .check_not_read_only_node(self.has_shared_stores)?;
         let (share, peer_secret) = (share.to_owned(), self.secret()?);
         let incarnation = match &self.former_incarnation {
             Some(stated) => stated.clone(),

@@ -55,6 +55,17 @@ impl Federation {
         }
     }
 
+    /// A node with the setting `read_only` may run beside its original, so it must not act in its name.
+    pub(crate) fn check_not_read_only_node(&self, has_shared_stores: bool) -> Result<()> {
+        match self.is_read_only && !has_shared_stores {
+            true => Err(Error::unsupported(
+                "this node is read-only, so it contacts no sites and ends no shares; use another node, \
+                 or start this one without `read_only`",
+            )),
+            false => Ok(()),
+        }
+    }
+
     /// Returns the incarnation in the form that messages carry. `is_failover` says whether the zone's
     /// stores admit only one leader.
     pub(crate) async fn stated_incarnation(&self, is_failover: bool) -> Result<String> {
@@ -63,6 +74,7 @@ impl Federation {
     }
 
     /// Returns the zone's incarnation, which begins at its first use. A follower uses its leader's.
+    /// A read-only node has none, so that it never displaces its original.
     #[compile_once]
     pub(super) async fn incarnation(&self, is_failover: bool) -> Result<Option<Incarnation>> {
         self.check_not_copy()?;
@@ -75,8 +87,8 @@ impl Federation {
         let stored =
             stored.and_then(|it| serde_json::from_slice::<(String, Incarnation)>(&it.value).ok());
         let (place, mut latest) = stored.unzip();
-        if self.is_read_only && is_failover {
-            return Ok(latest);
+        if self.is_read_only {
+            return Ok(latest.filter(|_| is_failover));
         }
         if place.as_ref() != Some(&self.place) {
             let new = Incarnation::after(latest.as_ref(), self.random_number(), is_failover);
@@ -86,7 +98,7 @@ impl Federation {
                 Err(error) if is_failover => return Err(error.to_not_applied()),
                 // A full or read-only disk must not cut the node off.
                 Err(error) => {
-                    tracing::warn!(%error, "cannot store the zone's incarnation, so sites and peers will make it wait after its next start")
+                    tracing::warn!(%error, "cannot store the id of this node, so sites and peers may delay its first requests after a restart");
                 }
             }
             latest = Some(new);
@@ -171,13 +183,13 @@ impl Federation {
     #[compile_once]
     pub(crate) async fn check_incarnation(&self, identity: Identity, stated: &str) -> Result<()> {
         self.check_not_copy()?;
-        // An earlier release states none.
+        // An earlier release or a read-only node states none.
         if stated.is_empty() {
             return Ok(());
         }
         let sender = Some(stated).filter(|it| it.len() <= STATED_BYTES_MAX);
         let sender: Incarnation = sender.and_then(from_base64).ok_or_else(|| {
-            Error::invalid("the sender's incarnation cannot be read; run the same version of Nexus on both nodes")
+            Error::invalid("the id of the sending node cannot be read; run the same version of Nexus on both nodes")
         })?;
         let judge = |known: &Known| {
             let is_silent = known.presence.lock().heard.elapsed() >= SILENCE_MAX;
@@ -278,7 +290,7 @@ impl Site {
     pub(crate) async fn send_heartbeat(&self, send: SendHeartbeat<'_>) -> Result<()> {
         let is_shared = self.node.has_shared_stores();
         let own = self.state.incarnation(is_shared).await?;
-        let Some(mut own) = own.filter(|_| !(self.state.is_read_only && is_shared)) else {
+        let Some(mut own) = own.filter(|_| !self.state.is_read_only) else {
             return Ok(());
         };
         own.is_heartbeat = true;

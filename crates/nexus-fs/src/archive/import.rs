@@ -24,6 +24,10 @@ const REVISIONS_SKIPPED: u64 = 1_000_000_000;
 /// A restore skips one more revision for each interval of this length since the archive was
 /// created. The interval is longer than an average commit takes.
 const NANOS_PER_REVISION: u64 = 100_000;
+/// A zone in PostgreSQL may have jumped to a clock since the archive was created, so a restore goes at
+/// least as far. The clock began with 2025, and is the one in `nexus-driver-sql/src/zones/rollback.rs`.
+const CLOCK_START_NS: i64 = 1_735_689_600_000_000_000;
+const NANOS_PER_TICK: u64 = 10_000;
 
 /// The result of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,9 +68,8 @@ impl Zone {
 
     /// Works like [`import`](Self::import), for a zone that kept changing after the archive was
     /// created. Its clients may hold later revisions as cursors and fencing tokens, so new commits
-    /// must not reuse those revisions. The import therefore skips a billion revisions, plus a
-    /// number that grows with the archive's age at `now`, so that a second restore starts beyond
-    /// the first.
+    /// must not reuse those revisions. The import therefore skips at least a billion revisions, and
+    /// more the later `now` is, so that a second restore starts beyond the first.
     ///
     /// # Errors
     ///
@@ -120,8 +123,9 @@ async fn import(
 fn skipped(header: &Header, now: Timestamp) -> Result<Revision> {
     let age = u64::try_from(now.0.saturating_sub(header.created_ns)).unwrap_or(0);
     let skip = REVISIONS_SKIPPED + age / NANOS_PER_REVISION;
-    let revision = header.revision_number.checked_add(skip).map(Revision);
-    revision.ok_or_else(|| {
+    let clock = u64::try_from(now.0.saturating_sub(CLOCK_START_NS)).unwrap_or(0) / NANOS_PER_TICK;
+    let revision = header.revision_number.checked_add(skip);
+    revision.map(|it| Revision(it.max(clock))).ok_or_else(|| {
         Error::corrupt("the archive's revision is impossibly large; export the zone again")
     })
 }

@@ -10,4 +10,9 @@ use nexus_kernel::Result;
 pub trait RetainedContents: Send + Sync + 'static {
     /// Returns whether the blob must be kept. If so, a later collection checks again.
     async fn is_needed(&self, blob: BlobName, dry_run: bool) -> Result<bool>;
+
+    /// Returns whether there may be backups, which an erasure must then mention.
+    async fn has_backups(&self) -> Result<bool> {
+        Ok(true)
+    }
 }

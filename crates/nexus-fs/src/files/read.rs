@@ -180,16 +180,6 @@ impl Session {
         Ok(found)
     }
 
-    /// Works like [`file`](Self::file), for a change that shows the caller none of the content.
-    pub(crate) async fn file_to_change(
-        &self,
-        path: &str,
-        at: At,
-    ) -> Result<(Stat, Arc<CachedInode>)> {
-        let Found { ino, inode, .. } = self.find_file(&self.view(at).await?, path).await?;
-        Ok((inode.record.stat(Ino(ino), inode.revision)?, inode))
-    }
-
     /// Resolves a path and checks that the caller may perform `action` on it. An inode can
     /// disappear after its entry was read, usually because another file replaced it; the lookup is
     /// then retried.

@@ -6,6 +6,7 @@ use futures::StreamExt;
 use nexus_kernel::{ByteStream, Durability, Kind, Result};
 use nexus_macros::compile_once;
 
+use crate::caller::ReadKind;
 use crate::content::{Change, Stored};
 use crate::files::writes::{Extra, REWRITES_MAX, busy};
 use crate::path;
@@ -31,7 +32,8 @@ impl Session {
         let _alone = self.zone.rewriting.take(path).await;
         for _ in 0..REWRITES_MAX {
             self.caller.check_may_continue()?;
-            let before = match self.read_base(|at| self.file_to_change(path, at)).await? {
+            let base = self.read_base(|at| self.file(path, at, ReadKind::Rewrite));
+            let before = match base.await? {
                 Ok(file) => Some(file),
                 Err(error) if error.kind() == Kind::NotFound => None,
                 Err(error) => return Err(error),

@@ -9,7 +9,7 @@ use nexus_api::time::nanos;
 use nexus_api::{Component, HealthProblem, ReadAudit, SetReadAudit};
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::{Action, Context, Expect, RowChange, Service, ServiceRows};
+use nexus_service_api::{Action, Context, Expect, PrincipalKind, RowChange, Service, ServiceRows};
 use nexus_tree::read_log::{INHERITED, ReadRecord, Rule, directory_of};
 
 use crate::caller::{ContentRead, ReadKind};
@@ -85,16 +85,11 @@ pub(crate) async fn load(zone: &Shared) -> Result<()> {
     }
 }
 
-/// Refuses to open a zone read-only if its reads must be recorded.
+/// Puts the stored rules in force in a zone that is being opened read-only.
 #[compile_once]
-pub(crate) async fn check_records_nothing(tree: &Tree) -> Result<()> {
-    load_rules(tree).await?;
-    match tree.reads.is_recording() {
-        true => Err(Error::unsupported(
-            "a zone that records reads can be read only on the node that serves it",
-        )),
-        false => Ok(()),
-    }
+pub(crate) async fn follow(tree: &Tree) -> Result<()> {
+    tree.reads.set_read_only();
+    load_rules(tree).await
 }
 
 /// Commits recorded reads, and deletes the expired ones.
@@ -159,14 +154,31 @@ fn changed(old: Option<&Rule>, request: &SetReadAudit, path: &str) -> Result<Rul
 
 #[compile_once]
 impl Session {
+    /// Admits only a person who administers the zone.
+    async fn check_is_auditor(&self) -> Result<()> {
+        self.caller.administer().await?;
+        match self.context().principal.kind {
+            PrincipalKind::Agent => Err(Error::denied(
+                "an agent cannot read or change a record of reads; ask a person to do it",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails on a follower of a zone that has an audited directory.
+    #[doc(hidden)]
+    pub fn check_can_record_reads(&self) -> Result<()> {
+        self.zone.reads.check_can_record()
+    }
+
     /// Starts, changes or stops the record of reads of a directory.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without administrator rights, `WrongType` for a file, `InvalidArgument` without
-    /// a retention, and `LimitExceeded` for more than 100 directories.
+    /// `PermissionDenied` for an agent or without administrator rights, `WrongType` for a file,
+    /// `InvalidArgument` without a retention, and `LimitExceeded` for more than 100 directories.
     pub async fn set_read_audit(&self, request: &SetReadAudit) -> Result<ReadAudit> {
-        self.caller.administer().await?;
+        self.check_is_auditor().await?;
         let view = self.view(At::Latest).await?;
         let place = self.caller.resolve(&view, &request.path, true).await?;
         self.caller.permit_at(Action::Stat, &place).await?;
@@ -194,7 +206,7 @@ impl Session {
         request: &SetReadAudit,
         path: &str,
     ) -> Result<Option<ReadAudit>> {
-        self.caller.administer().await?;
+        self.check_is_auditor().await?;
         let (view, mut last) = (self.view(At::Latest).await?, None);
         for (id, rule) in self.zone.reads.rules() {
             if view.path_of(directory_of(id)).await?.is_none()
@@ -225,6 +237,8 @@ impl Session {
                 ));
             }
             session.store_read_audit(id, Some(rule.clone())).await?;
+            let actor = session.caller.actor();
+            tracing::info!(actor, ?rule, "a record of reads was changed");
             let expired = zone.reads.expire(id, kept_since(zone, &rule)).await;
             expired.map_err(Error::outcome_unknown)?;
             Ok(session.describe_read_audit(id, &rule, path))
@@ -372,12 +386,36 @@ impl Session {
         Ok(())
     }
 
+    /// Reports a directory without a record that has taken the path of a removed one with a record.
+    async fn unrecorded_successor(&self, id: u64, rule: &Rule) -> Result<Option<HealthProblem>> {
+        let (path, _) = place_of(&self.zone, id, rule).await?;
+        let view = self.view(At::Latest).await?;
+        let place = self.caller.resolve(&view, &path, false).await?;
+        let entry = place.found()?;
+        if rule.stopped
+            || !entry.is_dir()
+            || self.zone.tree.mounts.contains(entry.ino)
+            || self.zone.reads.rule_on(&place.chain).is_some()
+        {
+            return Ok(None);
+        }
+        let problem =
+            format!("Reads of {path} are not recorded, because it was removed and created again.");
+        let (word, seconds) = (shell_word(&path), rule.keep_ms.div_ceil(1_000));
+        let fix = format!("nexus audit start {word} --keep {seconds}s");
+        Ok(Some(HealthProblem::new(
+            Component::Audit,
+            problem,
+            fix.as_str(),
+        )))
+    }
+
     /// Returns what is wrong with the zone's records of reads.
     #[doc(hidden)]
     pub async fn read_audit_problems(&self) -> Vec<HealthProblem> {
         let (log, mut problems) = (&self.zone.reads, Vec::new());
         let mut report = |problem: String, fix: &str| {
-            problems.push(HealthProblem::new(Component::Audit, problem, fix))
+            problems.push(HealthProblem::new(Component::Audit, problem, fix));
         };
         if let Some(why) = self.zone.damaged_audits.get() {
             report(
@@ -385,7 +423,7 @@ impl Session {
                 "nexus verify",
             );
         }
-        if let Some(why) = log.failure() {
+        if let Some(why) = log.failure().filter(|_| log.is_recording()) {
             let problem =
                 format!("Audited reads are refused, because they cannot be recorded: {why}.");
             report(
@@ -428,6 +466,9 @@ impl Session {
                 format!("The record of reads of {path} is {state} refused."),
                 &fix,
             );
+        }
+        for (id, rule) in log.rules() {
+            problems.extend(self.unrecorded_successor(id, &rule).await.ok().flatten());
         }
         problems
     }

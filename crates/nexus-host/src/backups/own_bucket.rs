@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use async_trait::async_trait;
 use nexus_api::{BackupInfo, PrunedBackups};
 use nexus_archive::BlobName;
-use nexus_backup::Manifest;
+use nexus_backup::{DATA, Manifest};
 use nexus_fs::RetainedContents;
 use nexus_kernel::{Kind, Result, Timestamp};
 use nexus_platform::folders::ZONES;
@@ -191,6 +191,17 @@ impl RetainedContents for RetainedInZone {
             self.own.withheld.lock().insert(self.zone.clone());
         }
         Ok(is_needed)
+    }
+
+    async fn has_backups(&self) -> Result<bool> {
+        if !self.own.is_shared() {
+            return Ok(true);
+        }
+        // Another member may have made them, so the cache cannot tell.
+        let Some((_, store)) = &self.own.destination().await?.bucket else {
+            return Ok(false);
+        };
+        Ok(!store.list(DATA, None, 1).await?.objects.is_empty())
     }
 }
 

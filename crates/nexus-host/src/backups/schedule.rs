@@ -21,7 +21,7 @@ pub(super) async fn run(
     loop {
         tokio::time::sleep(wait).await;
         wait = every;
-        match backups.back_up_to_own(own, zones, true).await {
+        match backups.back_up_to_own(own, zones).await {
             Ok(made) if made.problems.is_empty() => {
                 tracing::debug!(made.id, made.added_bytes, "made a scheduled backup");
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nexus_api::{BackupInfo, BackupStatus};
 use nexus_app::{Gauges, Sample, SampleValue};
+use nexus_backup::CHECK_OF;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Clock, Context, Expect, RowChange, Service, ServiceRows, Settings};
 use parking_lot::Mutex;
@@ -141,12 +142,19 @@ impl Status {
         attempt
     }
 
-    /// Records the outcome of a backup to a destination other than the node's own bucket.
+    /// Records the outcome of a backup that a restart does not look for in the node's own bucket.
     pub(super) async fn end(&self, who: &Context, backup: BackupInfo) -> Result<()> {
         if backup.id == 0
             && let Some(why) = backup.problems.first()
         {
             self.note_failure(&backup.destination, why);
+            return self.save(who, Vec::new()).await;
+        }
+        if backup.destination.starts_with(CHECK_OF) {
+            self.data
+                .lock()
+                .failed
+                .remove(&shortened(&backup.destination));
             return self.save(who, Vec::new()).await;
         }
         let last = last_row(&backup)?;
@@ -177,7 +185,8 @@ impl Status {
         running.remove(&destination);
         failed.remove(&destination);
         failed.retain(|other, (at, _)| {
-            now.saturating_sub(*at) < FAILURE_KEPT_NS && (!is_named || in_use.contains(other))
+            now.saturating_sub(*at) < FAILURE_KEPT_NS
+                && (!is_named || in_use.contains(other) || other.starts_with(CHECK_OF))
         });
         while in_use.len() > DESTINATIONS_MAX {
             in_use.pop_first();
@@ -248,6 +257,10 @@ struct Metrics {
 }
 
 impl Gauges for Metrics {
+    fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        self.stores.problems()
+    }
+
     fn sample(&self) -> Vec<Sample> {
         let (mut samples, noted) = (self.stores.sample(), self.status.data.lock());
         samples.push(Sample {

@@ -85,8 +85,7 @@ fn connections(done: &Restored) -> String {
     let list = indented(&done.connections);
     match done.is_copy {
         true => format!(
-            "this node is a copy, which contacts no sites, peers or attached stores, and whose automation \
-             sends nothing\n{list}"
+            "this node is a copy, and is detached from:\n  the original's backup destinations\n{list}"
         ),
         false => format!(
             "this node replaces the original, and takes over:\n  its backup destinations\n{list}\

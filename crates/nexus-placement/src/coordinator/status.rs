@@ -84,7 +84,7 @@ impl Coordinator {
     pub fn problems(&self) -> Vec<HealthProblem> {
         let mut all = Vec::new();
         let mut add = |problem: String, fix: &str| {
-            all.push(HealthProblem::new(Component::Cluster, problem, fix))
+            all.push(HealthProblem::new(Component::Cluster, problem, fix));
         };
         for node in self.node_states().values() {
             let address = &node.member.address;
@@ -96,7 +96,7 @@ impl Coordinator {
                     ),
                 ),
                 (Health::Drained, _) => {
-                    add(format!("The member {address} is drained."), "restart it")
+                    add(format!("The member {address} is drained."), "restart it");
                 }
                 (_, Some(difference)) => add(
                     format!("The member {difference}."),
@@ -202,6 +202,13 @@ impl Coordinator {
                 })
             },
         );
+        all.extend(self.failures(planner, zones));
+        all
+    }
+
+    /// Describes the moves and the nodes that are failing.
+    fn failures(&self, planner: &Planner, zones: &[Zone<'_>]) -> Vec<String> {
+        let mut all = Vec::new();
         let name_of = |id: &String| {
             let mut listed = zones.iter().map(|it| &it.entry.zone);
             listed

@@ -21,7 +21,7 @@ requests! {
     ListBackups = ListBackupsRequest { destination, }
     PruneBackups = PruneBackupsRequest { destination, keep, }
     CheckBackup = CheckBackupRequest { destination, id, }
-    RestoreZone = RestoreZoneRequest { name, destination, id, replace, }
+    RestoreZone = RestoreZoneRequest { name, destination, id, replace, foreign, }
     ImportZone = ImportBegin { name, replace, check, description, quota, storage_quota, }
     GetBackupStatus = GetBackupStatusRequest { check_bucket, }
     CutZones = CutZonesRequest { destination, copied, changed_max, }

@@ -16,7 +16,7 @@ messages! {
 
 requests! {
     StartJob = StartJobRequest { kind, path, dry_run, }
-    StartImport = StartImportRequest { name, destination, id, replace, }
+    StartImport = StartImportRequest { name, destination, id, replace, foreign, }
     ListJobs = ListJobsRequest { }
     GetJob = GetJobRequest { id, wait_ms, }
     PauseJob = PauseJobRequest { id, }

@@ -141,16 +141,20 @@ impl People {
         stored.await.map(drop)
     }
 
+    /// Returns whether an account has admin rights, even if it is disabled.
+    #[must_use]
+    pub fn is_admin(&self, name: &str) -> bool {
+        self.account(name)
+            .is_ok_and(|it| it.rights == Rights::Admin)
+    }
+
     /// Says what remains to be done by hand if this user is an administrator and leaves.
     #[must_use]
     pub fn advice_on_leaving(&self, name: &str) -> Vec<String> {
         let (nexus, mut advice) = (format!("nexus --zone {}", self.parts().zone), Vec::new());
-        if self
-            .account(name)
-            .is_ok_and(|it| it.rights == Rights::Admin)
-        {
+        if self.is_admin(name) {
             advice.push(format!(
-                "hooks, SCIM tokens and other users' keys that user:{name} made as an administrator \
+                "hooks, SCIM tokens and keys for other users or zones that user:{name} made as an administrator \
                  stay; review `{nexus} hooks list` and `{nexus} keys list`"
             ));
         }

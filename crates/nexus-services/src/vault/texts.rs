@@ -1,10 +1,12 @@
 //! Encrypts short secrets with the master key, so that other services can store them in their own
 //! rows.
 
+use nexus_api::HealthProblem;
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::{Vault, fingerprint, unseal};
+use super::{Vault, fingerprint, lacking_master_key, unseal};
+use crate::register::{Register, Registered};
 
 /// A secret that is encrypted with a master key.
 #[derive(Clone, Serialize, Deserialize)]
@@ -58,6 +60,19 @@ impl Vault {
     /// Derives a key for one purpose from each master key, beginning with the current one.
     pub(crate) fn derived_keys(&self, purpose: &'static str) -> impl Iterator<Item = [u8; 32]> {
         self.masters.derived_keys(purpose)
+    }
+
+    /// Reports the entries whose `secret` needs a master key that the node lacks.
+    #[must_use]
+    pub fn problems_of<T: Registered>(
+        &self,
+        register: &Register<T>,
+        secret: fn(&T) -> Option<&StoredSecret>,
+    ) -> Vec<HealthProblem> {
+        let (all, known) = (register.all(), self.fingerprints());
+        let broken = all.iter().filter(|(_, entry)| matches!(secret(entry), Some(StoredSecret::Sealed(text)) if !known.contains(&text.master)));
+        let names = Vec::from_iter(broken.map(|it| it.0.as_str()));
+        lacking_master_key(&format!("{}s", T::NOUN), &names, "replace them")
     }
 
     /// Returns whether the node has a master key.

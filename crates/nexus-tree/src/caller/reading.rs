@@ -20,6 +20,8 @@ pub enum ReadKind {
     Read,
     /// A mount opens a file.
     Open,
+    /// An append or a truncation builds on a file. Hooks see a read, but no content leaves.
+    Rewrite,
     Diff,
     Grep,
     Search,
@@ -34,7 +36,7 @@ pub enum ReadKind {
 impl ReadKind {
     const fn as_str(self) -> &'static str {
         match self {
-            Self::Read => "read",
+            Self::Read | Self::Rewrite => "read",
             Self::Open => "open",
             Self::Diff => "diff",
             Self::Grep => "grep",
@@ -127,8 +129,8 @@ impl Caller {
             let Some(hooks) = self.interceptor(true).filter(|_| !read.kind.keeps_inode()) else {
                 return self.record(read).await;
             };
-            let is_bulk =
-                read.file.is_none() || matches!(read.kind, ReadKind::Grep | ReadKind::Search);
+            // A search opens only the files that it shows, and `read` hooks must be able to withhold them.
+            let is_bulk = read.file.is_none() || read.kind == ReadKind::Grep;
             let action = if is_bulk { BULK_READ } else { "read" };
             let mut intent = self.intent(action, read.path, read.file.map_or(0, |it| it.size));
             intent.is_of_a_tree = read.file.is_none();
@@ -174,7 +176,8 @@ impl Caller {
     /// Returns the audited places whose content a read takes, each with its rule.
     async fn audited_places(&self, read: ContentRead<'_>) -> Result<Vec<(u64, Place)>> {
         let (log, mut places) = (&self.tree.reads, Vec::new());
-        let Some(&ino) = read.chain.last().filter(|_| log.is_recording()) else {
+        let may_count = log.is_recording() && read.kind != ReadKind::Rewrite;
+        let Some(&ino) = read.chain.last().filter(|_| may_count) else {
             return Ok(places);
         };
         let own = log.rule_on(read.chain);
@@ -218,14 +221,19 @@ impl Caller {
             let mut names = Vec::from_iter(then.map(|it| (it.parent, it.name.clone())));
             match view.inode(original).await? {
                 Some(now) if now.record.links > 1 => {
-                    names.extend(view.names_of(original, &now.record).await?)
+                    names.extend(view.names_of(original, &now.record).await?);
                 }
                 Some(now) => names.push((now.record.parent, now.record.name.clone())),
-                None => {}
+                // A fork keeps a file that has since been replaced, removed or split off.
+                None => names.extend(
+                    view.last_state(original)
+                        .await?
+                        .map(|it| (it.parent, it.name)),
+                ),
             }
             names.dedup_by_key(|(parent, _)| *parent);
             for (parent, name) in names {
-                let Some((above, mut chain)) = view.path_of(parent).await? else {
+                let Some((above, mut chain)) = view.last_path_of(parent).await? else {
                     continue;
                 };
                 chain.push(original);

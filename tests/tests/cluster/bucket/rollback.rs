@@ -6,14 +6,16 @@ use serde_json::Value;
 
 use super::{S3, assert_refused, on_database, patiently, text};
 
-/// Returns a new fencing token of each zone.
+/// Returns a new fencing token of a zone.
+fn token(cli: &Cli, zone: &str) -> u64 {
+    let lease = patiently(cli, &format!("--json --zone {zone} locks acquire name:job"));
+    serde_json::from_str::<Value>(&lease).unwrap()["token"]
+        .as_u64()
+        .unwrap()
+}
+
 fn tokens(cli: &Cli) -> [u64; 2] {
-    ["root", "late"].map(|zone| {
-        let lease = patiently(cli, &format!("--json --zone {zone} locks acquire name:job"));
-        serde_json::from_str::<Value>(&lease).unwrap()["token"]
-            .as_u64()
-            .unwrap()
-    })
+    ["root", "late"].map(|zone| token(cli, zone))
 }
 
 /// Returns whether the SQL tables and the search index know the file `/future`.
@@ -133,6 +135,7 @@ fn the_recovery_window_ends_with_an_erasure_or_in_time() {
     ] {
         patiently(&cli, line);
     }
+    let saved = cli.folder().join("saved");
     s3.wait_for_blobs("p/", 7);
     // This reaches the replaced zone, but not the zones of others.
     patiently(&cli, "--zone team erase --yes /a");
@@ -150,5 +153,10 @@ fn the_recovery_window_ends_with_an_erasure_or_in_time() {
     s3.wait_for_blobs("p/", 1);
     assert!(node.cli().ok(["cat", "/a"]) == text("new"));
     // A node cannot tell that crash from the restore of a snapshot that lacks others' commits.
-    assert!(node.http().revision() > 1_000_000_000);
+    let (cli, jumped) = (node.cli(), node.http().revision());
+    assert!(jumped > 1_000_000_000);
+    // This backup is from before the jump.
+    let saved = saved.to_str().unwrap();
+    cli.ok(["zones", "restore", "team", "--replace", "--from", saved]);
+    assert!(token(&cli, "team") > jumped);
 }

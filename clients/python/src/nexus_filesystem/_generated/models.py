@@ -12,6 +12,10 @@ from .._codec import Model, StatResult
 
 # ruff: noqa: UP013
 
+class AccessChange(Model):
+    """What a commit did to roles or users."""
+    sentences: list[str]
+
 class AccountAuthorization(Model):
     """The page at which a person gives consent."""
     state: str
@@ -126,6 +130,10 @@ class ChangedFile(Model):
     old_path: str | None = None
     path: str
     size: int
+
+class ChosenNode(Model):
+    """The result of choosing a node."""
+    acts_as: list[str]
 
 class ClusterInfo(Model):
     """The members of a cluster and their state. It is displayed as a table."""
@@ -432,6 +440,14 @@ class HardLinkAccess(Model):
     grants: list[Grant]
     path: str | None = None
     restricted: bool
+
+class HealthProblem(Model):
+    """Something that is wrong now, and what to do about it."""
+    component: str
+    fix: str
+    node: str | None = None
+    problem: str
+    zone: str | None = None
 
 class Hit(Model):
     """A passage that matches a search."""
@@ -749,6 +765,19 @@ class NodePlacement(Model):
     state: str
     version: str
 
+class Offboarding(Model):
+    """The effects of a person's departure."""
+    ended: list[OffboardingItem]
+    omitted: int
+    owned: list[OffboardingItem]
+    undecided: list[OffboardingItem]
+    unreached: list[OffboardingItem]
+
+class OffboardingItem(Model):
+    """One thing that a departure concerns."""
+    description: str
+    zone: str
+
 class Peer(Model):
     """Another cluster whose directories this zone has joined."""
     fingerprint: str | None = None
@@ -822,6 +851,20 @@ class QuotaUse(Model):
     path: str
     used: int
 
+class ReadAudit(Model):
+    """A directory that has a record of reads."""
+    bytes: int
+    inherited: bool
+    keep_ms: int
+    max_bytes: int
+    path: str
+    stopped: bool
+
+class ReadPage(Model):
+    """One page of recorded reads."""
+    next: str | None = None
+    reads: list[RecordedRead]
+
 class Recollection(Model):
     """The result of recalling memories."""
     left_out: int
@@ -850,6 +893,19 @@ class Record(Model):
     service_rows: list[ServiceRow] = field(default_factory=list)
     session: str | None = None
     time: datetime
+
+class RecordedRead(Model):
+    """One access to the content of a file, or of all files in a directory."""
+    action: str
+    actor: str
+    key_id: str | None = None
+    on_behalf_of: str | None = None
+    other_path: str | None = None
+    path: str
+    program: str | None = None
+    session: str | None = None
+    time: datetime
+    version: int | None = None
 
 class RecordsStatus(Model):
     """The state and progress of the SQL tables."""
@@ -1648,32 +1704,34 @@ CreateZoneQuotaParam = TypedDict("CreateZoneQuotaParam", {"bytes": NotRequired[i
 UpdateZoneQuotaParam = TypedDict("UpdateZoneQuotaParam", {"bytes": NotRequired[int | None],
     "files": NotRequired[int | None], "requests_per_second": NotRequired[int | None]})
 
-__all__ = ["AccountAuthorization", "AccountProvider", "ActivityPage", "AddToTrajectoryEventParam", "Agent", "Approval",
-    "ApprovalPage", "BackupInfo", "BackupInfoParam", "BackupStatus", "BatchChanged", "BinaryDiff", "BuiltContext",
-    "Change", "Changed", "ChangedFile", "ClusterInfo", "ClusterMember", "CommandDirectories", "CompactReport",
-    "CompletedTask", "ConflictPage", "Consolidation", "ContextPart", "ContextSourceParam", "CopyStatus",
-    "CopyStepParam", "CreateZoneQuotaParam", "Credential", "CurrentRevision", "Deletion", "DeletionPage", "Delivery",
-    "DeliveryAttempt", "DeliveryPage", "DirEntry", "Duplicates", "EditDifference", "EditMatch", "EditParam", "Edited",
-    "EndedLease", "EntryPage", "EraseReport", "Event", "EventPage", "ExporterList", "FeedCursor", "FeedCursorPage",
-    "FileDiff", "FileText", "Forced", "Forgotten", "Fork", "ForkPage", "GcReport", "Grant", "GrepMatch", "Group",
-    "HardLinkAccess", "Hit", "Hook", "Identity", "Invitation", "Job", "Key", "KeyPage", "KeyRate", "LastChange",
-    "Lease", "Lessons", "LimitKeyRateParam", "LineageEntry", "LineageFile", "LineagePage", "LockPage", "LockState",
-    "LockWaiter", "LogPage", "LostRevisions", "Memory", "MemoryChange", "MemoryDirectories", "MemoryDirectory",
-    "MemoryEntity", "MemoryGraph", "MemoryGroup", "MemoryPeriod", "MemoryRelation", "MemoryRelationParam",
-    "MemorySource", "MergeChange", "MergeConflict", "MergeReport", "MergeResolutionParam", "MergedText", "Metadata",
-    "MkdirStepParam", "MountUndo", "NewKey", "NodeInvitation", "NodePlacement", "Peer", "Placement", "Playbook",
-    "PlaybookEntry", "Playbooks", "PluginInfo", "PluginOutput", "PrunedBackups", "PublicLink", "QuotaUse",
-    "Recollection", "Reconciled", "Record", "RecordsStatus", "Refusal", "RelationChange", "RelationChanges",
-    "RelationExpansion", "RelationPage", "RelationSchema", "Remembered", "RemoveStepParam", "RenameStepParam",
-    "ReplicaInvitation", "Replicated", "RestoreReport", "RetentionPolicy", "RetentionPolicyKeep", "RevokedAccount",
-    "RunFailure", "RunPage", "RunStep", "S3Credential", "Save", "SearchAnswer", "SearchStatus", "ServiceRow",
-    "SessionReview", "SessionSummary", "SetRetentionKeepParam", "Sharing", "SiteConflict", "Skill", "SkillArchive",
-    "SkillFile", "SkillList", "SkillProposal", "SkillProposals", "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn",
-    "SqlSchema", "SqlTable", "Stat", "StorageEntry", "StoragePart", "StorageUsage", "StoreAccount", "StoreMount",
-    "StoreSync", "SubmitTaskParam", "SubmittedTasks", "Subscription", "Tags", "TakenTask", "Task", "TaskPage",
-    "TaskQueue", "TaskQueuePage", "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange",
-    "TreeDiffPage", "TreeEvent", "UndoConflict", "UndoEffect", "UndoJob", "UndoLines", "UndoMerged", "UndoRemainder",
-    "UndoReport", "UnfinishedUpload", "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage",
-    "Usage", "User", "Verdict", "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage",
-    "WriteStepParam", "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement",
-    "ZoneShare", "ZoneSplit", "ZoneStatus"]
+__all__ = ["AccessChange", "AccountAuthorization", "AccountProvider", "ActivityPage", "AddToTrajectoryEventParam",
+    "Agent", "Approval", "ApprovalPage", "BackupInfo", "BackupInfoParam", "BackupStatus", "BatchChanged", "BinaryDiff",
+    "BuiltContext", "Change", "Changed", "ChangedFile", "ChosenNode", "ClusterInfo", "ClusterMember",
+    "CommandDirectories", "CompactReport", "CompletedTask", "ConflictPage", "Consolidation", "ContextPart",
+    "ContextSourceParam", "CopyStatus", "CopyStepParam", "CreateZoneQuotaParam", "Credential", "CurrentRevision",
+    "Deletion", "DeletionPage", "Delivery", "DeliveryAttempt", "DeliveryPage", "DirEntry", "Duplicates",
+    "EditDifference", "EditMatch", "EditParam", "Edited", "EndedLease", "EntryPage", "EraseReport", "Event",
+    "EventPage", "ExporterList", "FeedCursor", "FeedCursorPage", "FileDiff", "FileText", "Forced", "Forgotten", "Fork",
+    "ForkPage", "GcReport", "Grant", "GrepMatch", "Group", "HardLinkAccess", "HealthProblem", "Hit", "Hook",
+    "Identity", "Invitation", "Job", "Key", "KeyPage", "KeyRate", "LastChange", "Lease", "Lessons",
+    "LimitKeyRateParam", "LineageEntry", "LineageFile", "LineagePage", "LockPage", "LockState", "LockWaiter",
+    "LogPage", "LostRevisions", "Memory", "MemoryChange", "MemoryDirectories", "MemoryDirectory", "MemoryEntity",
+    "MemoryGraph", "MemoryGroup", "MemoryPeriod", "MemoryRelation", "MemoryRelationParam", "MemorySource",
+    "MergeChange", "MergeConflict", "MergeReport", "MergeResolutionParam", "MergedText", "Metadata", "MkdirStepParam",
+    "MountUndo", "NewKey", "NodeInvitation", "NodePlacement", "Offboarding", "OffboardingItem", "Peer", "Placement",
+    "Playbook", "PlaybookEntry", "Playbooks", "PluginInfo", "PluginOutput", "PrunedBackups", "PublicLink", "QuotaUse",
+    "ReadAudit", "ReadPage", "Recollection", "Reconciled", "Record", "RecordedRead", "RecordsStatus", "Refusal",
+    "RelationChange", "RelationChanges", "RelationExpansion", "RelationPage", "RelationSchema", "Remembered",
+    "RemoveStepParam", "RenameStepParam", "ReplicaInvitation", "Replicated", "RestoreReport", "RetentionPolicy",
+    "RetentionPolicyKeep", "RevokedAccount", "RunFailure", "RunPage", "RunStep", "S3Credential", "Save",
+    "SearchAnswer", "SearchStatus", "ServiceRow", "SessionReview", "SessionSummary", "SetRetentionKeepParam",
+    "Sharing", "SiteConflict", "Skill", "SkillArchive", "SkillFile", "SkillList", "SkillProposal", "SkillProposals",
+    "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn", "SqlSchema", "SqlTable", "Stat", "StorageEntry",
+    "StoragePart", "StorageUsage", "StoreAccount", "StoreMount", "StoreSync", "SubmitTaskParam", "SubmittedTasks",
+    "Subscription", "Tags", "TakenTask", "Task", "TaskPage", "TaskQueue", "TaskQueuePage", "ToldRelation",
+    "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange", "TreeDiffPage", "TreeEvent", "UndoConflict",
+    "UndoEffect", "UndoJob", "UndoLines", "UndoMerged", "UndoRemainder", "UndoReport", "UnfinishedUpload",
+    "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage", "Usage", "User", "Verdict",
+    "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage", "WriteStepParam",
+    "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement", "ZoneShare", "ZoneSplit",
+    "ZoneStatus"]

@@ -15,6 +15,10 @@ from . import models as m
 class Operations:
     """The operations of the API. The decorators make each a method of both clients."""
 
+    @operation("GET", "access-change")
+    def describe_access_change(self, revision: int) -> m.AccessChange:
+        """Describe in sentences a commit of the operation log that changed roles or users. Requires admin rights."""
+
     @operation("GET", "activity")
     def list_activity(self, *, actor: str | None = None, cursor: str | None = None, limit: int | None = None,
             path_prefix: PathArg | None = None, since: int | None = None) -> m.ActivityPage:
@@ -47,6 +51,20 @@ class Operations:
     def suspend_agent(self, name: str, *, lift: bool = False) -> m.Agent:
         """Suspend an agent, so that its keys are rejected from its next request, or lift a suspension."""
 
+    @operation("GET", "audit/directories")
+    def list_read_audits(self, *, path: PathArg | None = None) -> list[m.ReadAudit]:
+        """List the directories that have a record of reads. Requires admin rights."""
+
+    @operation("PUT", "audit/directories", body=True)
+    def set_read_audit(self, path: PathArg, *, keep_ms: int | None = None, max_bytes: int | None = None,
+            stop: bool = False) -> m.ReadAudit:
+        """Start, change or stop the record of reads of a directory and everything below it. Requires admin rights."""
+
+    @operation("GET", "audit/reads")
+    def list_reads(self, *, path: PathArg | None = None, actor: str | None = None, cursor: str | None = None,
+            limit: int | None = None, session: str | None = None) -> m.ReadPage:
+        """List recorded reads, newest first. Requires admin rights."""
+
     @operation("GET", "backups")
     def list_backups(self, *, destination: str | None = None) -> list[m.BackupInfo]:
         """List the backups in a bucket, oldest first. Requires admin rights."""
@@ -66,7 +84,7 @@ class Operations:
         """Remove old backups from a bucket, with the data that only they need. Requires admin rights."""
 
     @operation("POST", "backups/restore", body=True)
-    def restore_zone(self, name: str, *, destination: str | None = None, id: int | None = None,
+    def restore_zone(self, name: str, *, destination: str | None = None, foreign: bool = False, id: int | None = None,
             replace: bool = False) -> m.RestoreReport:
         """Restore one zone from a backup in a bucket. The other zones are not touched. Requires admin rights."""
 
@@ -339,7 +357,7 @@ class Operations:
         failover, it resumes from its last checkpoint. Requires admin rights."""
 
     @operation("POST", "jobs/import", body=True)
-    def start_import(self, name: str, *, destination: str | None = None, id: int | None = None,
+    def start_import(self, name: str, *, destination: str | None = None, foreign: bool = False, id: int | None = None,
             replace: bool = False) -> m.Job:
         """Start a background job that restores one zone from a backup in a bucket. Only administrators of the root zone
         may send this request. The job belongs to the root zone. Requires admin rights."""
@@ -581,6 +599,11 @@ class Operations:
     def list_peers(self) -> list[m.Peer]:
         """List the clusters whose directories this zone has joined, and ask each what it offers."""
 
+    @operation("POST", "peers/choose", body=True)
+    def choose_node(self, node: str) -> m.ChosenNode:
+        """Choose between two nodes that act as the same site or peer, because one is a copy of the other. The other
+        node is refused from then on. Requires admin rights."""
+
     @operation("POST", "peers/join", body=True)
     def join_zone(self, invitation: str, path: PathArg, peer: str, *, known_as: str | None = None,
             read_only: bool = False) -> m.ZoneMount:
@@ -636,6 +659,11 @@ class Operations:
     @operation("POST", "plugins/{name}/call", body=True)
     def call_plugin(self, name: str, command: str, *, arguments: Sequence[str] | None = None) -> m.PluginOutput:
         """Run a plugin command. It can read only files that both you and the plugin may read."""
+
+    @operation("GET", "problems")
+    def list_problems(self, *, check: bool = False) -> list[m.HealthProblem]:
+        """List what is wrong with the zone. In the root zone, the list also covers the node, the other members of its
+        cluster, and the zones that they have had open. Requires admin rights."""
 
     @operation("GET", "public-links")
     def list_public_links(self) -> list[m.PublicLink]:
@@ -1126,14 +1154,20 @@ class Operations:
 
     @operation("DELETE", "users/{name}")
     def delete_user(self, name: str) -> m.User:
-        """Delete a user account and revoke its keys. The user's files remain, and the name cannot be reused. Requires
-        admin rights."""
+        """Delete a user account, and end its keys, shares with other nodes, locks and tasks. The user's files remain,
+        and the name cannot be reused. Requires admin rights."""
 
     @operation("PATCH", "users/{name}", body=True)
     def update_user(self, name: str, *, disabled: bool | None = None, email: str | None = None,
             rights: Literal["read-only", "read-write", "admin"] | None = None, scim_name: str | None = None,
             subject: str | None = None) -> m.User:
         """Change a user account. The change applies from the user's next request. Requires admin rights."""
+
+    @operation("POST", "users/{name}/offboard", body=True)
+    def offboard_user(self, name: str, *, dry_run: bool = False, successor: str | None = None) -> m.Offboarding:
+        """End all access of a person who leaves, in every zone, and hand over what they owned. The account is disabled,
+        and none of its credentials ever works again. Repeat the request until `unreached` is empty. Requires admin
+        rights."""
 
     @operation("PUT", "users/{name}/password", body=True)
     def set_password(self, name: str, password: str, *, current: str | None = None) -> m.User:

@@ -20,6 +20,9 @@ use nexus_encryption::{KeySource, MasterKeys};
 use crate::transfer::Progress;
 use crate::{report, user_files};
 
+const WITHOUT_CUT: &str = "the zones are saved one by one, so a change across zones may be incomplete \
+     in the backup; upgrade the node, or all members of the cluster";
+
 /// Returns the local path that an argument names, or `None` if the argument is missing or is the
 /// URL of a bucket.
 pub(crate) fn local_path(argument: Option<&str>) -> Result<Option<PathBuf>> {
@@ -40,6 +43,20 @@ pub(crate) async fn open(argument: Option<&str>, backs_up: bool) -> Result<Optio
     Repository::open_folder(path, masters, backs_up)
         .await
         .map(Some)
+}
+
+/// Like [`open`], for a new backup. The node hears of a failure, such as a missing key.
+pub(super) async fn open_to_write(
+    client: &Client,
+    argument: Option<&str>,
+) -> Result<Option<Repository>> {
+    let opened = open(argument, true).await;
+    if let (Err(error), Some(argument), Some(path)) = (&opened, argument, local_path(argument)?) {
+        let option = &argument[split_encryption(argument).0.len()..];
+        let name = format!("{}{option}", Repository::in_folder(path).name());
+        record_failure(client, name, error.to_string()).await;
+    }
+    opened
 }
 
 /// Reads the keys that `NEXUS_MASTER_KEY` names. There are none unless it names a source.
@@ -158,9 +175,7 @@ impl Source for Node<'_> {
     async fn cut(&self, request: CutZones) -> Result<ZoneCut> {
         let mut items = match self.client.stream(request).await {
             Err(error) if error.kind() == Kind::Unsupported => {
-                let warning = "this node saves its zones one by one, so a change across zones may \
-                     be incomplete in the backup; upgrade the node";
-                self.bar.aside(|| report::warn(warning));
+                self.bar.aside(|| report::warn(WITHOUT_CUT));
                 let names = self.zones().await?.into_iter().map(|zone| zone.name);
                 let zones = names.map(|name| ask!(ZoneInCut { name })).collect();
                 return Ok(ask!(ZoneCut { zones }));
@@ -169,7 +184,14 @@ impl Source for Node<'_> {
         };
         let cut = items.try_next().await?;
         *self.cut.lock().await = Some(items);
-        cut.ok_or_else(|| Error::unavailable("the node is stopping; back up again"))
+        let cut = cut.ok_or_else(|| Error::unavailable("the node is stopping; back up again"))?;
+        if let [root, _, ..] = &cut.zones[..]
+            && !(cut.is_deferred || cut.problem.is_some())
+            && !(root.is_copied || root.cut.is_some())
+        {
+            self.bar.aside(|| report::warn(WITHOUT_CUT));
+        }
+        Ok(cut)
     }
 
     async fn export(&self, zone: &SourceZone, cut: Option<String>) -> Result<ByteStream> {

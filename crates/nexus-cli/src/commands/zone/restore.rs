@@ -39,6 +39,9 @@ pub(super) struct Restore {
     /// Replace the zone if it exists; its later changes are lost
     #[arg(long)]
     replace: bool,
+    /// Replace the zone even if the backup is from another node or cluster
+    #[arg(long, requires = "replace")]
+    foreign: bool,
     /// Print the job instead of waiting for it; the source must be a bucket
     #[arg(long)]
     background: bool,
@@ -88,6 +91,7 @@ impl Restore {
             destination: self.source,
             id: self.backup,
             replace: self.replace,
+            foreign: self.foreign,
         }))
     }
 
@@ -97,6 +101,7 @@ impl Restore {
             source,
             backup: id,
             replace,
+            foreign,
             ..
         } = self;
         let Some(path) = folder::local_path(source.as_deref())? else {
@@ -106,7 +111,8 @@ impl Restore {
                     name,
                     destination,
                     id,
-                    replace
+                    replace,
+                    foreign
                 }))
                 .await;
         };
@@ -116,6 +122,7 @@ impl Restore {
         {
             let (manifest, how) = (backups.find(id).await?, ask!(ImportZone { replace }));
             if replace
+                && !foreign
                 && let Err(refusal) =
                     manifest.check_may_replace(client.stat("/", At::default()).await?.created)
                 && client

@@ -12,21 +12,23 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::{PEER, PeerClient};
+use crate::records::Target;
 use crate::site::Site;
 use crate::transport::twins::HEARTBEAT_EVERY;
 
 #[compile_once]
 impl Site {
-    /// Sends heartbeats to the zone's peers until the future is dropped.
+    /// Sends heartbeats to the peers that the zone mounts, until the future is dropped.
     pub async fn send_heartbeats_to_peers(self) {
-        if self.state.is_copy || self.state.is_read_only && self.node.has_shared_stores() {
+        if self.state.is_copy || self.state.is_read_only {
             return;
         }
         let (mut tasks, mut running) = (JoinSet::new(), HashMap::<String, AbortHandle>::new());
         loop {
             while tasks.try_join_next().is_some() {}
             running.retain(|_, task| !task.is_finished());
-            for name in self.state.peers.all().keys() {
+            let peers = self.state.peers.all();
+            for name in peers.keys().filter(|name| self.mounts_peer(name)) {
                 let start = || tasks.spawn(self.clone().send_heartbeats_to(name.clone()));
                 running.entry(name.clone()).or_insert_with(start);
             }
@@ -36,14 +38,19 @@ impl Site {
 }
 
 impl Site {
-    /// Returns at the first failure, or when the peer has moved. It has a connection of its own, so
-    /// that a failure affects no request.
+    fn mounts_peer(&self, name: &str) -> bool {
+        let (mounts, peer) = (self.state.mounts.all(), Target::Peer(name.to_owned()));
+        mounts.values().any(|it| !it.is_ended && it.target == peer)
+    }
+
+    /// Returns at the first failure, or when the peer has moved or is unmounted. It has a connection of
+    /// its own, so that a failure affects no request.
     async fn send_heartbeats_to(self, name: String) -> Result<()> {
         let peer = self.peer(&name)?;
         let path = format!("/zone:{}", peer.record.zone);
         let client = PEER.connect(&peer.record.address, &path).await?;
         let client = client.ok_or_else(|| peer.is_down())?;
-        while Arc::ptr_eq(&self.peer(&name)?.record, &peer.record) {
+        while self.mounts_peer(&name) && Arc::ptr_eq(&self.peer(&name)?.record, &peer.record) {
             self.send_heartbeat(&|own| Box::pin(peer.heartbeat(&client, own)))
                 .await?;
             sleep(HEARTBEAT_EVERY).await;

@@ -88,7 +88,11 @@ impl Session {
     pub fn scrub_stores(&self) -> Compiled<'_, [Result<Vec<String>>; 3]> {
         Box::pin(async move {
             self.caller.administer().await?;
-            let in_backups = self.zone.retained.get().map(|_| IN_BACKUPS.to_owned());
+            let has_backups = match self.zone.retained.get() {
+                Some(retained) => retained.has_backups().await.unwrap_or(true),
+                None => false,
+            };
+            let in_backups = has_backups.then(|| IN_BACKUPS.to_owned());
             let released = self.release_contents().await;
             Ok([
                 released.map(|()| Vec::from_iter(in_backups)),

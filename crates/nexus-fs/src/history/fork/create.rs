@@ -153,10 +153,8 @@ async fn fork(tx: &mut Tx<'_>, step: &Fork) -> Result<()> {
         tx.also(Op::Put(keys::part(pair.part), records::encode(&further)));
     }
     // Pin the fork's initial state, which merges use as their base.
-    tx.also(Op::PutStamped(
-        keys::own_pin(),
-        records::encode(&Pin::default()),
-    ));
+    let pin = records::encode(&Pin::default());
+    tx.also(Op::PutStamped(keys::own_pin(), pin));
     tx.also(newest_format(tx.tree().content.algorithm()));
     let path = source.path.into_owned();
     let derived = Source {

@@ -11,6 +11,7 @@ use super::report::Step;
 use super::rows::{InodeRows, Rows};
 use super::values::{Contents, Merged};
 use super::version_chain::follow;
+use crate::caller::{ContentRead, ReadKind};
 use crate::cleanup::purge::BEGUN;
 use crate::history::fork::is_forked;
 use crate::history::lineage::{Origin, Source, SourceKind};
@@ -28,6 +29,7 @@ pub(super) async fn apply(
     steps: &[Step],
     (kind, durability): (SourceKind, Durability),
 ) -> Result<()> {
+    admit_moves(tx, steps).await?;
     let removals = steps.iter().filter(|step| step.kind == UndoKind::Remove);
     removals.for_each(|step| note(tx, step));
     for ((parent, name), dentry) in &plan.names {
@@ -51,6 +53,24 @@ pub(super) async fn apply(
     for step in others {
         note(tx, step);
         derive(tx, step, (plan, rows), kind);
+    }
+    Ok(())
+}
+
+/// Records the entries that move back out of an audited directory.
+async fn admit_moves(tx: &Tx<'_>, steps: &[Step]) -> Result<()> {
+    let log = &tx.tree().reads;
+    for step in steps {
+        if let Some((_, (path, chain))) = &step.from
+            && log.rule_on(chain) != log.rule_on(&step.at.1)
+        {
+            let read = ContentRead {
+                file: tx.loaded_inode(step.ino).filter(|it| !it.is_dir()),
+                to: Some(&step.at.0),
+                ..ContentRead::of_tree(ReadKind::Move, path, chain)
+            };
+            tx.caller.admit_read(read).await?;
+        }
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Finds recorded reads by path, actor and session.
 
+use std::collections::HashSet;
+
 use nexus_api::{ListReads, ReadPage, RecordedRead};
 use nexus_kernel::{Error, Result, Scan, Timestamp};
 use nexus_macros::compile_once;
@@ -23,6 +25,8 @@ struct Filter<'a> {
     /// The inodes on that path, each with its depth. A read is found from any of them by the remaining
     /// names, so it is found after renames, and after its file has been replaced or removed.
     anchors: Vec<(usize, u64)>,
+    /// The files that the requested one has replaced, as when an editor saves.
+    replaced: HashSet<u64>,
 }
 
 impl<'a> Filter<'a> {
@@ -31,6 +35,7 @@ impl<'a> Filter<'a> {
             request,
             names: path::names(path).collect(),
             anchors: chain.iter().copied().enumerate().collect(),
+            replaced: HashSet::new(),
         }
     }
 
@@ -40,10 +45,11 @@ impl<'a> Filter<'a> {
             || *actor == read.on_behalf_of)
             && (session.is_none() || *session == read.session);
         (is_theirs || read.action == GAP)
-            && self
-                .anchors
-                .iter()
-                .any(|anchor| self.leads_to(*anchor, read))
+            && (read
+                .chain
+                .last()
+                .is_some_and(|it| self.replaced.contains(it))
+                || self.anchors.iter().any(|it| self.leads_to(*it, read)))
     }
 
     fn leads_to(&self, (depth, ino): (usize, u64), read: &ReadRecord) -> bool {
@@ -80,17 +86,26 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without administrator rights, and `InvalidArgument` for a malformed request.
+    /// `PermissionDenied` for an agent or without administrator rights, and `InvalidArgument` for a
+    /// malformed request.
     pub async fn recorded_reads(&self, request: &ListReads) -> Result<ReadPage> {
-        self.caller.administer().await?;
+        self.check_is_auditor().await?;
         let (view, path) = (
             self.view(At::Latest).await?,
             request.path.as_deref().unwrap_or("/"),
         );
         let place = self.caller.resolve(&view, path, true).await?;
         self.caller.permit_at(Action::Stat, &place).await?;
-        self.find_reads(&Filter::new(request, &place.path, &place.chain))
-            .await
+        let mut filter = Filter::new(request, &place.path, &place.chain);
+        let mut next = place.found().ok().map(|it| it.ino);
+        while let Some(ino) = next {
+            self.caller.check_may_continue()?;
+            let earlier = view.last_state(ino).await?.and_then(|it| it.follows);
+            next = earlier
+                .map(|it| it.ino)
+                .filter(|it| filter.replaced.insert(*it));
+        }
+        self.find_reads(&filter).await
     }
 
     /// Returns the reads that this zone has recorded of a path beyond a mount point, which a split put in
@@ -103,7 +118,7 @@ impl Session {
         former: Ino,
         rest: &str,
     ) -> Result<ReadPage> {
-        self.caller.administer().await?;
+        self.check_is_auditor().await?;
         let (path, chain) = self.caller.place_of(point).await?;
         let mut filter = Filter::new(request, &path, &chain);
         filter.anchors.push((filter.names.len(), former.0));
@@ -120,7 +135,7 @@ impl Session {
         let before = request.cursor.as_deref().map_or(Ok(i64::MAX), str::parse);
         let before = before
             .map_err(|_| Error::invalid("invalid cursor; pass the `next` of the previous page"))?;
-        self.zone.reads.flush().await?;
+        self.zone.reads.flush_into_reserve().await?;
         let mut page = ReadPage::default();
         for (id, rule) in self.zone.reads.rules() {
             let period = kept_since(&self.zone, &rule)..before;
