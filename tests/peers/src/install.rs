@@ -10,10 +10,11 @@ use crate::process::output;
 use crate::site::Site;
 
 /// The packages from conda-forge.
-const PACKAGES: [&str; 4] = [
+const PACKAGES: [&str; 5] = [
     "etcd=3.4.16",
     "minio-server=2025.01.20.14.49.07",
     "redis-server=8.8.0",
+    "restic=0.18.1",
     "sqlite=3.53.4",
 ];
 

@@ -82,6 +82,10 @@ pub(crate) enum Group {
     Disk,
     /// The time of a small change in a file of 1 GiB, against a file of 1 MiB.
     Change,
+    /// Writes during a backup, against writes without one, and a restore, against restic.
+    Backup,
+    /// Reads that are recorded, and reads beside them, against a node that records none.
+    Audit,
 }
 
 impl fmt::Display for Group {

@@ -1,5 +1,7 @@
 //! The groups of rows of the table.
 
+mod audit;
+mod backup;
 mod change;
 mod disk;
 mod git;
@@ -28,6 +30,8 @@ pub(crate) fn measure(group: Group, site: &Site, report: &mut Report) -> Result<
         Group::S3List => s3::list,
         Group::Disk => disk::measure,
         Group::Change => change::measure,
+        Group::Backup => backup::measure,
+        Group::Audit => audit::measure,
     };
     measure(site, report)
 }

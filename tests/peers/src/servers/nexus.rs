@@ -74,11 +74,18 @@ impl Nexus {
         self.folder.path()
     }
 
+    /// Builds `nexus`, with the admin key.
+    pub(crate) fn cli(&self, site: &Site) -> Command {
+        let mut command = site.command(&site.options.nexus);
+        command.env("NEXUS_URL", format!("http://{}", self.address));
+        command.env("NEXUS_API_KEY", &self.key);
+        command
+    }
+
     /// Builds `nexus mount`, without its mount point. It reaches the node at `address`.
     pub(crate) fn mount(&self, site: &Site, address: SocketAddr, option: Option<&str>) -> Command {
-        let mut command = site.command(&site.options.nexus);
+        let mut command = self.cli(site);
         command.env("NEXUS_URL", format!("http://{address}"));
-        command.env("NEXUS_API_KEY", &self.key);
         command.arg("mount").args(option);
         command
     }
