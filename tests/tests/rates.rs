@@ -41,7 +41,8 @@ fn no_answer_changes_when_the_cache_store_dies() {
     work(0);
     Polling::by_request().until("it counts there", || {
         work(0);
-        figure(&node, "nexus_cache_store_answered_total") > 0.0
+        // Health checks account for a few answers.
+        figure(&node, "nexus_cache_store_answered_total") > 10.0
     });
     drop(server);
     work(20);
@@ -117,6 +118,7 @@ fn requests_are_counted_in_a_sqlite_cache_store() {
     ]);
     Polling::by_request().until("it counts there", || {
         node.http().write("/a", "text").ok();
-        figure(&node, "nexus_cache_store_answered_total") > 0.0
+        // Health checks account for a few answers.
+        figure(&node, "nexus_cache_store_answered_total") > 10.0
     });
 }
