@@ -68,7 +68,7 @@ impl Site {
     }
 
     /// Does what follows from disabling, enabling, deleting or deactivating a user of this zone. It
-    /// checks no permissions.
+    /// checks no permissions, and logs the access that a leaver may keep.
     ///
     /// # Errors
     ///
@@ -77,7 +77,12 @@ impl Site {
         run_to_completion(async move {
             let mut order = self.order_for(&who, &name)?;
             order.departure.identity.take_if(|_| extent == Extent::Account);
-            let mut failures = self.spread(order, &mut Report::new(&self.state.name)).await;
+            let has_left = order.departure.standing.has_left;
+            let mut report = Report::new(&self.state.name);
+            let mut failures = self.spread(order, &mut report).await;
+            if has_left {
+                self.warn_of_remaining_access(&name, report)?;
+            }
             // These requests must keep working while a cluster is being upgraded.
             for (zone, error) in failures.extract_if(.., |(_, it)| it.kind() == Kind::Unsupported) {
                 tracing::warn!(%error, zone, user = name, "a zone did not follow the change of an account; repeat it after the upgrade");
@@ -90,6 +95,19 @@ impl Site {
             Err(Error::unavailable(message).with("zones", zones.join(", ")).with("cause", cause).outcome_unknown())
         })
         .await
+    }
+
+    /// A directory shows no response to a person, so the log says what `offboard` would have listed.
+    fn warn_of_remaining_access(&self, user: &str, mut report: Report) -> Result<()> {
+        self.name_invited_sites(user, &mut report);
+        for advice in self.node.people()?.advice_on_leaving(user) {
+            report.undecided(advice);
+        }
+        for it in &report.all.undecided {
+            let (zone, what) = (it.zone.as_str(), &it.description);
+            tracing::warn!(zone, user, "a user who has left may keep access: {what}");
+        }
+        Ok(())
     }
 
     fn order_for(&self, who: &Context, name: &str) -> Result<Order> {

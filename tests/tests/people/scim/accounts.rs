@@ -1,7 +1,7 @@
 //! Tests what the directory's changes mean for accounts and their rights.
 
 use nexus_testkit::oidc_server::{CLIENT_ID, OidcServer};
-use nexus_tests::{Home, Node};
+use nexus_tests::{Home, Node, WAIT_MAX};
 use serde_json::json;
 
 use super::{Scim, id};
@@ -76,6 +76,38 @@ fn deactivation_ends_every_credential_for_good() {
     }
     ok(&admin, "users set ann --scim-name=");
     assert_eq!(scim.get("Users")["totalResults"], 0);
+}
+
+#[test]
+fn deactivation_logs_the_access_that_it_cannot_end() {
+    let homes = [Home::new(), Home::new()];
+    let [node, branch] = homes.each_ref().map(Home::start);
+    let (admin, scim) = (node.cli(), Scim::of(&node, &node.cli()));
+    let ann = scim.user("ann");
+    for line in [
+        "users set ann --rights admin",
+        "zones create team --at /team",
+        "zones consistency team eventual",
+        "zones create acme",
+        "--zone acme keys create ann --rights read-write",
+    ] {
+        ok(&admin, line);
+    }
+    let own = node.cli_with(&ok(&admin, "keys create ann --rights admin"));
+    let invitation = ok(&own, "zones share /team --replica");
+    ok(
+        &branch.cli(),
+        &format!("zones join {invitation} /team --replica --known-as branch"),
+    );
+    scim.replace(&ann, &json!({"active": false}));
+    for words in [
+        "the site branch, which they invited",
+        "nexus --zone acme users offboard ann",
+        "that user:ann made as an administrator",
+    ] {
+        node.process()
+            .wait_for_line(words, WAIT_MAX, |line| line.find(words));
+    }
 }
 
 /// Rights stay with a renamed user or group, and never pass to one that reuses a name or an address.
