@@ -125,7 +125,7 @@ impl Site {
     }
 
     /// Records a departure, and applies it in the home zone, its subzones and then all others within
-    /// reach. Returns the zones that failed.
+    /// reach. Disabling goes no further than the subzones. Returns the zones that failed.
     async fn spread(&self, mut order: Order, report: &mut Report) -> Vec<(String, Error)> {
         let mut failures = Vec::new();
         if !order.dry_run
@@ -157,6 +157,9 @@ impl Site {
                             subzones.extend(reply.subzones);
                         }
                         others.extend(reply.neighbours);
+                    }
+                    Ok(Some(reply)) if order.departure.standing.is_locked_out() => {
+                        subzones.extend(reply.subzones);
                     }
                     Ok(_) => {}
                     Err(error) => failures.push((zone, error)),

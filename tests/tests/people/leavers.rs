@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use nexus_tests::{Cli, Home, binary};
+use nexus_tests::{Cli, Home, Polling, Process, WAIT_MAX, binary};
 
 use super::{PASSWORD, add_ann};
 use crate::sharing::{key, ok, refused};
@@ -150,6 +150,33 @@ fn check_last_administrator(admin: &Cli) {
         &["--zone acme keys create", "--zone acme hooks list"],
     );
     ok(admin, "--zone acme users offboard ann");
+}
+
+#[test]
+fn disabling_a_user_ends_a_peers_watch_of_their_share_in_a_subzone() {
+    let homes = [Home::new(), Home::new()];
+    let [node, peer] = homes.each_ref().map(Home::start);
+    let (admin, outside) = (node.cli(), peer.cli());
+    ok(&admin, "mkdir -p /team/plans");
+    ok(&admin, "zones split /team --name team");
+    let cy = node.cli_with(&ok(&admin, "keys create cy --rights admin"));
+    let invitation = ok(&cy, "zones share /team/plans --peer home");
+    ok(
+        &outside,
+        &format!("zones join {invitation} /plans --peer team"),
+    );
+    let watch = Process::start(&mut outside.command(["--json", "watch", "/plans"]));
+    Polling::by_process().until("the watch has begun and seen a write", || {
+        node.http().write("/team/plans/early", "").ok();
+        watch.log().contains("/plans/early")
+    });
+
+    ok(&admin, "users disable cy");
+    ok(&admin, "write /team/plans/secret text");
+    let said = watch.wait_for_last_words(WAIT_MAX);
+    assert!(!said.contains("/plans/secret"), "{said}");
+    ok(&admin, "users enable cy");
+    assert_eq!(ok(&outside, "cat /plans/secret"), "text");
 }
 
 #[test]
