@@ -119,7 +119,8 @@ pub trait ZoneHost: Send + Sync + 'static {
     async fn erase(&self, zone: &ListedZone) -> Result<()>;
 
     /// Tests the stores that all zones share, within a few seconds, and returns what is wrong.
-    async fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+    /// The bucket is only read, unless `tests_writes` is set or the last test of a write failed.
+    async fn problems(&self, _tests_writes: bool) -> Vec<nexus_api::HealthProblem> {
         Vec::new()
     }
 }

@@ -1,6 +1,7 @@
 //! Tests the bucket and the disk that all zones of a node share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_api::{Component, HealthProblem};
@@ -17,31 +18,58 @@ const BUCKET_WITHIN: Duration = Duration::from_secs(5);
 /// Writes are refused before they reach the disk's reserve, so a full disk has a little more than that.
 const MARGIN_BYTES: u64 = 64 << 20;
 
-/// Keeps its connection to the bucket for as long as that works.
 #[derive(Default)]
-pub(crate) struct Probe(Mutex<Option<Arc<dyn ObjectStore>>>);
+pub(crate) struct Probe {
+    /// The connection to the bucket, for as long as it works.
+    reader: Mutex<Option<Arc<dyn ObjectStore>>>,
+    /// Whether the last test of a write failed. Writes are then tested until one works, because a
+    /// member that has handed over its zones uploads nothing.
+    cannot_write: AtomicBool,
+}
 
 impl Probe {
-    pub(crate) async fn problems(&self, storage: &Storage) -> Vec<HealthProblem> {
-        let failure = self.bucket_failure(storage).await;
-        let bucket = failure.as_deref().map(HealthProblem::unreadable_bucket);
+    pub(crate) async fn problems(
+        &self,
+        storage: &Storage,
+        tests_writes: bool,
+    ) -> Vec<HealthProblem> {
+        let bucket = match self.bucket_failure(storage).await {
+            Some(why) => Some(HealthProblem::unreadable_bucket(&why)),
+            None if tests_writes || self.cannot_write.load(Ordering::Relaxed) => {
+                self.write_problem(storage).await
+            }
+            None => None,
+        };
         bucket.into_iter().chain(disk_problem(storage)).collect()
+    }
+
+    /// A driver that opens a bucket for writing stores and deletes a test object.
+    async fn write_problem(&self, storage: &Storage) -> Option<HealthProblem> {
+        let opening = storage.drivers.open_bucket(storage.bucket.as_ref()?, true);
+        let failure = match timeout(BUCKET_WITHIN, opening).await {
+            Ok(opened) => opened.err().as_ref().map(Error::to_string),
+            Err(_) => Some(unanswered(storage)),
+        };
+        self.cannot_write
+            .store(failure.is_some(), Ordering::Relaxed);
+        let why = failure?;
+        Some(HealthProblem::new(
+            Component::Bucket,
+            format!("The node cannot write to its bucket: {why}"),
+            "check that the bucket has room, and that the node's credentials may write to it",
+        ))
     }
 
     /// Returns why the bucket cannot be read now, if there is one. It writes nothing.
     pub(crate) async fn bucket_failure(&self, storage: &Storage) -> Option<String> {
         match timeout(BUCKET_WITHIN, self.list(storage, storage.bucket.as_ref()?)).await {
             Ok(listed) => listed.err().as_ref().map(Error::to_string),
-            Err(_) => Some(format!(
-                "{} did not answer within {} seconds",
-                storage.contents_store(),
-                BUCKET_WITHIN.as_secs()
-            )),
+            Err(_) => Some(unanswered(storage)),
         }
     }
 
     async fn list(&self, storage: &Storage, uri: &StoreUri) -> Result<()> {
-        let kept = self.0.lock().take();
+        let kept = self.reader.lock().take();
         let bucket = match kept {
             Some(bucket) => bucket,
             None => storage
@@ -56,9 +84,17 @@ impl Probe {
                 })?,
         };
         bucket.list("", None, 1).await?;
-        *self.0.lock() = Some(bucket);
+        *self.reader.lock() = Some(bucket);
         Ok(())
     }
+}
+
+fn unanswered(storage: &Storage) -> String {
+    format!(
+        "{} did not answer within {} seconds",
+        storage.contents_store(),
+        BUCKET_WITHIN.as_secs()
+    )
 }
 
 fn disk_problem(storage: &Storage) -> Option<HealthProblem> {

@@ -115,8 +115,9 @@ impl ZoneHost for ZoneStores {
         self.environment.storage.bucket_url()
     }
 
-    async fn problems(&self) -> Vec<nexus_api::HealthProblem> {
-        self.probe.problems(&self.environment.storage).await
+    async fn problems(&self, tests_writes: bool) -> Vec<nexus_api::HealthProblem> {
+        let storage = &self.environment.storage;
+        self.probe.problems(storage, tests_writes).await
     }
 
     fn check_room(&self) -> Result<()> {

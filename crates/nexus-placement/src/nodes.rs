@@ -102,7 +102,7 @@ pub struct Report {
     pub is_stalled: bool,
     /// Whether it is drained or stopping.
     pub is_drained: bool,
-    /// Whether it cannot reach the bucket although other nodes can.
+    /// Whether it cannot use the bucket although other nodes can.
     pub stands_aside: bool,
     /// The disk space that it can give to zones, if that is limited.
     pub spare_bytes: Option<u64>,

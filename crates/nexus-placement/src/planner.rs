@@ -82,7 +82,7 @@ pub(crate) struct Node {
     pub is_lost: bool,
     /// Whether the cluster's contents are in a bucket that the node is not configured with.
     pub lacks_bucket: bool,
-    /// Whether it cannot reach the bucket although other nodes can.
+    /// Whether it cannot use the bucket although other nodes can.
     pub stands_aside: bool,
     pub spare_bytes: u64,
     pub failing: BTreeSet<String>,

@@ -34,6 +34,8 @@ pub struct Backend {
     pub comes_between: Mutex<Option<&'static str>>,
     /// A session token to reject as expired.
     pub expired_token: Mutex<Option<&'static str>>,
+    /// The session tokens with which the bucket can only be read.
+    pub read_only_tokens: Mutex<Vec<&'static str>>,
     /// How the bucket deviates from standard S3 behaviour, if at all.
     pub quirk: Mutex<Option<Quirk>>,
     /// Whether reading tags is refused.
@@ -89,6 +91,7 @@ impl Default for Backend {
             ignores_conditions: false,
             comes_between: Mutex::default(),
             expired_token: Mutex::default(),
+            read_only_tokens: Mutex::default(),
             quirk: Mutex::default(),
             hides_tags: Mutex::default(),
             encryptions: Mutex::default(),
@@ -240,6 +243,15 @@ impl Shared {
             .is_some_and(|(token, expired)| token == expired)
         {
             return Err(s3_error!(ExpiredToken));
+        }
+        let token = token.and_then(|it| it.to_str().ok());
+        let is_read_only = self
+            .read_only_tokens
+            .lock()
+            .iter()
+            .any(|it| Some(*it) == token);
+        if is_read_only && !request.method.is_safe() {
+            return Err(s3_error!(AccessDenied));
         }
         if let Some(quirk) = *self.quirk.lock() {
             quirk.check(request)?;

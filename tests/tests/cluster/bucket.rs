@@ -154,13 +154,57 @@ fn a_member_without_the_bucket_hands_over_its_zones() {
     cluster.take(0).kill();
     cluster.start_with(0, &settings(&store));
     assert_hands_over(cluster, &store, |cluster| {
-        let (token, new) = (
-            run(&mut cluster.command(0, &["invite"])),
-            cluster.add(Home::new()),
-        );
-        run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
-        cluster.start_with(new, &settings(&store));
+        join(cluster, &settings(&store));
     });
+}
+
+/// Starts a new Raft member with these settings.
+fn join(cluster: &mut Cluster, settings: &[(&str, &str)]) {
+    let (token, new) = (
+        run(&mut cluster.command(0, &["invite"])),
+        cluster.add(Home::new()),
+    );
+    run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
+    cluster.start_with(new, settings);
+}
+
+#[test]
+fn a_member_that_cannot_write_stands_aside_only_while_another_can() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    let store = s3.url("p");
+    let [first, second] = ["first", "second"]
+        .map(|token| [settings(&store), vec![("AWS_SESSION_TOKEN", token)]].concat());
+    cluster.take(0).kill();
+    cluster.start_with(0, &first);
+    write(&cluster, 0, "/a", text("before").as_bytes());
+    join(&mut cluster, &second);
+    let (read_only, http) = (&s3.server.backend.read_only_tokens, cluster.http(0));
+    let writes = |node: usize| {
+        let put = cluster.http(node).request("PUT", &file("/b"));
+        put.body(text("after"))
+            .try_send()
+            .is_ok_and(|it| it.status < 300)
+    };
+
+    *read_only.lock() = vec!["first", "second"];
+    Polling::by_process().until("both members have tested a write", || {
+        assert!(!writes(0));
+        let problems = http.request("GET", "/api/v2/problems").try_send();
+        problems.is_ok_and(|it| it.text().matches("The node cannot write").count() == 2)
+    });
+    for node in 0..2 {
+        let log = cluster.process(node).log();
+        assert!(!log.contains("hands its zones"), "{log}");
+    }
+
+    *read_only.lock() = vec!["first"];
+    Polling::by_process().until("it is not ready", || {
+        http.get("/ready").text().contains("bucket")
+    });
+    Polling::by_process().until("the other member leads", || writes(1));
+
+    read_only.lock().clear();
+    Polling::by_process().until("it is ready again", || http.get("/ready").status == 200);
 }
 
 #[test]

@@ -34,9 +34,10 @@ impl MemberZones {
             HealthCall::Problems { check, links } => {
                 serde_json::to_vec(&self.own_problems(check, links).await)
             }
-            HealthCall::CanTakeOver(bucket) => {
-                serde_json::to_vec(&self.can_take_over(&bucket).await)
-            }
+            HealthCall::CanTakeOver {
+                bucket,
+                tests_writes,
+            } => serde_json::to_vec(&self.can_take_over(&bucket, tests_writes).await),
         };
         answer.expect("it is plain data").into()
     }

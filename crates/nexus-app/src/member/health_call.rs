@@ -12,7 +12,7 @@ pub(super) enum HealthCall {
     /// Returns the problems of the member, and of its links to these others.
     Problems { check: bool, links: Vec<NodeId> },
     /// Returns whether the member could lead zones whose contents are in this bucket.
-    CanTakeOver(String),
+    CanTakeOver { bucket: String, tests_writes: bool },
 }
 
 impl HealthCall {

@@ -1,5 +1,5 @@
-//! Makes a member stand aside while it cannot reach the bucket and others can. It is then not ready,
-//! and leads only the zones that no other member can.
+//! Makes a member stand aside while it cannot read or write the bucket and others can. It is then not
+//! ready, and leads only the zones that no other member can.
 //!
 //! The others test the bucket when they are asked, so an outage of the bucket itself moves nothing.
 
@@ -45,7 +45,7 @@ impl Standing {
 }
 
 impl MemberZones {
-    /// Returns whether this member cannot reach the bucket although others can.
+    /// Returns whether this member cannot use the bucket although others can.
     #[must_use]
     pub fn stands_aside(&self) -> bool {
         self.standing.lock().is_aside
@@ -61,7 +61,7 @@ impl MemberZones {
         let has_changed = self.standing.lock().note(!successors.is_empty());
         match (has_changed, self.stands_aside()) {
             (true, true) => tracing::warn!(
-                "this member cannot reach the bucket, and hands its zones to those that can"
+                "this member cannot use the bucket, and hands its zones to those that can"
             ),
             (true, false) => tracing::info!("this member takes zones again"),
             (false, true) => {}
@@ -73,8 +73,17 @@ impl MemberZones {
     async fn successors(self: &Arc<Self>) -> Vec<NodeId> {
         let mut others = Vec::from_iter(self.cluster.members().iter().map(|it| it.id));
         others.retain(|id| *id != self.id);
+        // Once the others have the zones, their own uploads show whether they can write.
+        let tests_writes = !self.stands_aside();
         let ask = |id| {
-            self.ask_about_health::<bool>(id, HealthCall::CanTakeOver(self.bucket().to_owned()))
+            let bucket = self.bucket().to_owned();
+            self.ask_about_health::<bool>(
+                id,
+                HealthCall::CanTakeOver {
+                    bucket,
+                    tests_writes,
+                },
+            )
         };
         let asking = Vec::from_iter(others.iter().copied().map(ask));
         let answers = join_all(asking).await;
@@ -85,14 +94,14 @@ impl MemberZones {
         able.map(|(id, _)| id).collect()
     }
 
-    pub(super) async fn can_take_over(&self, bucket: &str) -> bool {
+    pub(super) async fn can_take_over(&self, bucket: &str, tests_writes: bool) -> bool {
         let may_lead = self
             .own_entry()
             .is_some_and(|it| !it.is_witness && !it.is_leaving);
         let condition = self.cluster.condition();
         let is_fit =
             !(self.is_drained() || condition.is_stalled || condition.spare_bytes == Some(0));
-        may_lead && is_fit && self.bucket() == bucket && self.open.test_stores().await
+        may_lead && is_fit && self.bucket() == bucket && self.open.test_stores(tests_writes).await
     }
 
     fn bucket(&self) -> &str {

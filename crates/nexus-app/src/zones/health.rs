@@ -22,8 +22,9 @@ const OF_ZONES_MAX: usize = 100;
 /// What a node remembers between tests.
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// When the last test of the stores ended. It is locked during a test.
-    tested: tokio::sync::Mutex<Option<Instant>>,
+    /// When the last test of the stores ended, and whether it was asked to test writes. It is locked
+    /// during a test.
+    tested: tokio::sync::Mutex<Option<(Instant, bool)>>,
     of_stores: Mutex<Vec<HealthProblem>>,
     /// The problems that do not end when an idle zone is closed, by the zone's name and id.
     lasting: Mutex<HashMap<(String, String), Vec<HealthProblem>>>,
@@ -44,13 +45,14 @@ impl Registry {
     /// Tests the stores that all zones share, or joins the test in progress. Returns false if the
     /// bucket has failed.
     #[compile_once]
-    pub(crate) async fn test_stores(&self) -> bool {
+    pub(crate) async fn test_stores(&self, tests_writes: bool) -> bool {
         let asked = Instant::now();
         let mut tested = self.findings.tested.lock().await;
-        if tested.is_none_or(|ended| ended <= asked) {
-            let (of_host, of_cache) = tokio::join!(self.host.problems(), self.rates.problems());
+        if tested.is_none_or(|(ended, wrote)| ended <= asked || (tests_writes && !wrote)) {
+            let (of_host, of_cache) =
+                tokio::join!(self.host.problems(tests_writes), self.rates.problems());
             *self.findings.of_stores.lock() = [of_host, of_cache].concat();
-            *tested = Some(Instant::now());
+            *tested = Some((Instant::now(), tests_writes));
         }
         let found = self.findings.of_stores.lock();
         !found.iter().any(|it| it.concerns(Component::Bucket))
@@ -62,7 +64,8 @@ impl Owner {
     /// Keeps the findings current, until the future is dropped.
     pub(crate) async fn watch_health(self) {
         loop {
-            let has_bucket = self.registry().test_stores().await;
+            let tests_writes = is_member_with_failing_uploads(&self);
+            let has_bucket = self.registry().test_stores(tests_writes).await;
             if let Self::Member(member) = &self {
                 member.note_bucket(has_bucket).await;
             }
@@ -77,7 +80,7 @@ impl Owner {
     pub(crate) async fn problems(&self, check: bool) -> Vec<HealthProblem> {
         let registry = self.registry();
         if check {
-            registry.test_stores().await;
+            registry.test_stores(false).await;
         }
         let mut all = registry.findings.of_stores.lock().clone();
         let root = match self {
@@ -127,6 +130,17 @@ impl Owner {
         all.sort_by(|one, other| one.zone.cmp(&other.zone));
         all
     }
+}
+
+/// Test writes cost money, so a member makes none while its own uploads work.
+fn is_member_with_failing_uploads(owner: &Owner) -> bool {
+    let Owner::Member(member) = owner else {
+        return false;
+    };
+    let mut zones = owner.registry().served();
+    zones.extend(member.zones().ok().map(|(root, _)| root));
+    let mut problems = zones.iter().flat_map(|it| it.app.gauges.problems());
+    problems.any(|it| it.concerns(Component::Bucket))
 }
 
 async fn unless_closing(zone: ServedZone, check: bool) -> Option<Vec<HealthProblem>> {

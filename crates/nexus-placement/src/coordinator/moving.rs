@@ -177,7 +177,7 @@ impl Coordinator {
                     "the node does not have the cluster's bucket; give all nodes the same `object_store`"
                 }
                 Some(node) if place == 0 && node.stands_aside => {
-                    "the node cannot reach the bucket; see `nexus doctor`"
+                    "the node cannot use the bucket; see `nexus doctor`"
                 }
                 Some(node) if node.accepts(needed) => continue,
                 Some(node) if node.is_up() => {

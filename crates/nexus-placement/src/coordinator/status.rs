@@ -233,7 +233,7 @@ impl Coordinator {
             }
             if node.stands_aside && node.is_up() {
                 all.push(format!(
-                    "{address} cannot reach the bucket; see `nexus doctor`"
+                    "{address} cannot use the bucket; see `nexus doctor`"
                 ));
             }
             if node.spare_bytes == 0 && node.member.id == self.term.node {

@@ -113,7 +113,7 @@ impl Connection {
         let obstacle = match (gateway.member.is_drained(), gateway.member.stands_aside()) {
             (true, _) => Some(drained()),
             (_, true) => Some(Error::unavailable(
-                "this member cannot reach the bucket; see `nexus doctor`",
+                "this member cannot use the bucket; see `nexus doctor`",
             )),
             _ => None,
         };
