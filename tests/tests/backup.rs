@@ -239,6 +239,10 @@ fn a_backup_that_breaks_off_is_none_and_a_restore_that_breaks_off_resumes() {
     let refusal = new.launch(&[]).wait_for_last_words(WAIT_MAX);
     assert!(refusal.contains("was interrupted"), "{refusal}");
     fs::rename(aside, content).unwrap();
+    let original = format!("redb:{}/meta.redb", home.data().display());
+    let original = [("NEXUS_METASTORE", &*original)];
+    let refusal = node_fails(&new, &original, &["restore", folder.name()]);
+    assert!(refusal.contains("began with other stores"), "{refusal}");
     nexus_tests::run(&mut node_command(&new, &[], &["restore", folder.name()]));
     new.knows_admin_key(node.key());
     assert_filled(&new.start().cli_with(&tenant), 2);

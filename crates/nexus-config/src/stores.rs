@@ -3,7 +3,7 @@
 use nexus_host::CACHE_SHARE;
 use nexus_kernel::{Error, Result};
 use nexus_platform::data_folder::DataFolder;
-use nexus_store_api::store_uri::prefix_of;
+use nexus_store_api::store_uri::{location_of, prefix_of};
 
 use crate::registry::ObjectDriver;
 use crate::{Config, StoreUri};
@@ -88,6 +88,25 @@ fn check_read_only(config: &Config) -> Result<()> {
 pub fn bucket_of(config: &Config) -> Option<&StoreUri> {
     let store = &config.stores.objects;
     config.drivers.is_bucket(store).then_some(store)
+}
+
+/// Describes the settings that decide which stores a restore fills, in one line and without secrets.
+pub fn filled_by_restore(config: &Config) -> String {
+    let place = |uri: &StoreUri| match config.drivers.is_bucket(uri) {
+        true => location_of(uri),
+        false => uri.to_string(),
+    };
+    let mut settings = vec![
+        format!("metastore={}", config.stores.metastore),
+        format!("object_store={}", place(&config.stores.objects)),
+    ];
+    if let Some(old) = &config.objects_from {
+        settings.push(format!("object_store_from={}", place(old)));
+    }
+    if config.requires_cluster && bucket_of(config).is_some() {
+        settings.push("cluster.required=true".to_owned());
+    }
+    settings.join(" ").escape_debug().to_string()
 }
 
 /// Returns whether the contents are in `local:` or a bucket, which repair and sites open by themselves.

@@ -63,32 +63,39 @@ pub struct Restore {
     manifest: Manifest,
     scratch: Scratch,
     data: PathBuf,
-    /// The marker that identifies the backup in the data folder until the restore has finished.
+    /// The marker in the data folder until the restore has finished. Its first line identifies the
+    /// backup, and its second the stores.
     mark: String,
 }
 
 #[compile_once]
 impl Restore {
     /// Finds the backup: by default the one whose restore into `data` was interrupted, or else the newest.
-    /// To restore a copy, pass the stores that it has outside that folder.
+    /// `stores` describes the stores to fill, without secrets. To restore a copy, also pass those that it
+    /// has outside that folder.
     pub async fn find(
         storage: &Storage,
         data: &Path,
         source: Option<&str>,
         id: Option<u64>,
+        stores: &str,
         copy: Option<String>,
     ) -> Result<Self> {
+        let begun = unfinished(data)?;
+        check_same_stores(begun.as_deref(), stores)?;
         if copy.is_some() && stores_of_copy(data)?.is_none() {
             check_bucket_is_empty(storage).await?;
         }
         let from = Destination::to_read(source, storage).await?;
-        let begun = unfinished(data)?;
         let id = id.or(begun.as_deref().and_then(number_in));
         let manifest = from.repository.find(id).await?;
         let backup = from.repository.info(&manifest);
         let kind = if copy.is_some() { " copy" } else { "" };
-        let mark = format!("{} {}{kind}\n", backup.id, backup.created.0);
-        if begun.as_ref().is_some_and(|begun| *begun != mark) {
+        let mark = format!("{} {}{kind}\n{stores}\n", backup.id, backup.created.0);
+        if begun
+            .as_ref()
+            .is_some_and(|begun| begun.lines().next() != mark.lines().next())
+        {
             return Err(Error::conflict(
                 "this data folder has an unfinished restore of a different backup, or one that differs \
                  in --copy; finish that restore, or specify a new folder with --data",
@@ -296,6 +303,19 @@ async fn end_async_mode(storage: &Storage, listed: &ListedZone) -> Result<Option
     let note =
         format!("the zone {name} was async and is now strong, as every zone in a database is");
     Ok(open.close_after(was_async).await?.then_some(note))
+}
+
+/// A resumed restore accepts stores that hold data, so they must be those that it began to fill. The mark
+/// of an earlier release names none.
+fn check_same_stores(mark: Option<&str>, stores: &str) -> Result<()> {
+    match mark.and_then(|mark| mark.lines().nth(1)) {
+        Some(first) if first != stores => Err(Error::conflict(
+            "the unfinished restore in this data folder began with other stores; repeat it with the \
+             same settings, or specify a new folder with --data",
+        )
+        .with("settings", first)),
+        _ => Ok(()),
+    }
 }
 
 fn number_in(mark: &str) -> Option<u64> {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use nexus_api::{BackupInfo, ROOT_ZONE, RestoreReport};
-use nexus_config::stores::{bare, bucket_of, is_database, needs_data_folder};
+use nexus_config::stores::{bare, bucket_of, filled_by_restore, is_database, needs_data_folder};
 use nexus_config::{Config, copies};
 use nexus_fs::Imported;
 use nexus_host::{ArchiveFile, Restore, Storage};
@@ -154,8 +154,9 @@ impl Node {
         if which.copy {
             nexus_backends::access::check_free_for_copy(&config).await?;
         }
+        let (id, stores) = (which.backup, filled_by_restore(&config));
         let mut restore =
-            Restore::find(&storage(&config), &config.data, source, which.backup, copy).await?;
+            Restore::find(&storage(&config), &config.data, source, id, &stores, copy).await?;
         let in_database = is_database(&config.stores.metastore);
         if in_database || config.requires_cluster {
             restore.check_prefix_is_unused(&storage(&config)).await?;
