@@ -69,6 +69,9 @@ pub struct BackupStatus {
     pub bucket_problem: Option<String>,
     /// With `check_bucket`, the zones whose contents are in a bucket other than `object_store`.
     pub zones_in_old_buckets: Vec<ZoneBucket>,
+    /// Whether the node was restored with `--copy`, and so must leave the original's backups alone.
+    /// An earlier release does not say.
+    pub is_copy: Option<bool>,
 }
 
 /// A zone, and the bucket that holds its file contents.

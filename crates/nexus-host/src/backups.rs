@@ -327,7 +327,10 @@ impl Backups for NodeBackups {
 
     async fn status(&self) -> Result<BackupStatus> {
         let every = self.settings.own_bucket.as_ref().and(self.settings.every);
-        Ok(self.status.report(every))
+        Ok(BackupStatus {
+            is_copy: Some(self.host.environment.is_copy()),
+            ..self.status.report(every)
+        })
     }
 
     async fn status_with_bucket(&self, zones: &ServedZones) -> Result<BackupStatus> {

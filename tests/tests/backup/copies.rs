@@ -90,6 +90,8 @@ fn a_copy_changes_nothing_around_the_original() {
     }
     refused(&copy, "zones leave team --force", "no other sites");
     refused(&copy, &format!("backup {}", backups.name()), "another node");
+    let prune = format!("backup prune {} --keep 0", backups.name());
+    refused(&copy, &prune, "--copy");
     ok(&copy, "zones unmount /specs");
     ok(&copy, "write -p /news/practice text");
     until(&copy, "webhooks deliveries ci --json", |it| {
@@ -103,6 +105,10 @@ fn a_copy_changes_nothing_around_the_original() {
     ok(&hq.cli(), "cat /team/kept");
     assert!(store.path().join("kept").exists());
     cli.ok(["backup", backups.name()]);
+    node.kill();
+    // A folder is pruned even if no node answers.
+    ok(&copy, &prune);
+    assert_eq!(cli.ok(["backup", "list", backups.name()]), "");
 }
 
 #[test]

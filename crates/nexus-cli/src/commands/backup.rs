@@ -231,7 +231,10 @@ impl Place {
 
     async fn prune(&self, app: &mut App, keep: u32) -> Result<()> {
         let pruned = match self.folder().await? {
-            Some(folder) => Box::pin(folder.prune(keep as usize)).await?,
+            Some(folder) => {
+                Box::pin(folder::check_may_prune(app, &folder)).await?;
+                Box::pin(folder.prune(keep as usize)).await?
+            }
             None => {
                 let (destination, keep) = (self.destination.clone(), Some(keep));
                 let client = app.client().await?;

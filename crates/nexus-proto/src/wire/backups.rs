@@ -7,7 +7,7 @@ messages! {
         id, destination, created = created_ns, zones, metadata_only, added_bytes, problems,
     }
     BackupStatus = BackupStatus {
-        last, every_seconds, error, bucket_problem, zones_in_old_buckets,
+        last, every_seconds, error, bucket_problem, zones_in_old_buckets, is_copy,
     }
     ZoneCut = ZoneCut { zones, is_deferred, problem, }
     ZoneInCut = ZoneInCut { name, id, is_copied, cut, problem, }

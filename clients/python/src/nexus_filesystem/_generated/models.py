@@ -77,6 +77,7 @@ class BackupStatus(Model):
     bucket_problem: str | None = None
     error: str | None = None
     every_seconds: int | None = None
+    is_copy: bool | None = None
     last: BackupInfo | None = None
     zones_in_old_buckets: list[ZoneBucket]
 

@@ -1,14 +1,15 @@
 //! Creates, checks and restores backups in a local folder, streaming the data from and to the node.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::lock::Mutex;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_api::{
-    BackupInfo, CutZones, ImportZone, ListZones, RecordBackup, RestoreReport, ZoneCut, ZoneInCut,
-    ZoneInfo, ask,
+    BackupInfo, CutZones, GetBackupStatus, ImportZone, ListZones, RecordBackup, RestoreReport,
+    ZoneCut, ZoneInCut, ZoneInfo, ask,
 };
 use nexus_archive::{BlobName, Progress as Archived};
 use nexus_backup::{
@@ -16,12 +17,16 @@ use nexus_backup::{
 };
 use nexus_client::{At, ByteStream, Client, Error, ExportOptions, Kind, Result, Timestamp};
 use nexus_encryption::{KeySource, MasterKeys};
+use tokio::time::timeout;
 
+use crate::app::App;
 use crate::transfer::Progress;
 use crate::{report, user_files};
 
 const WITHOUT_CUT: &str = "the zones are saved one by one, so a change across zones may be incomplete \
      in the backup; upgrade the node, or all members of the cluster";
+/// How long a node that hangs can delay the pruning of a folder.
+const NODE_WITHIN: Duration = Duration::from_secs(30);
 
 /// Returns the local path that an argument names, or `None` if the argument is missing or is the
 /// URL of a bucket.
@@ -111,6 +116,30 @@ pub(super) async fn record_failure(client: &Client, destination: String, why: St
         problems
     });
     drop(client.call(ask!(RecordBackup { backup })).await);
+}
+
+/// Keeps a copy from pruning the backups of its original. Pruning a folder needs no node, so it goes
+/// ahead if none answers.
+pub(super) async fn check_may_prune(app: &mut App, folder: &Repository) -> Result<()> {
+    let Ok(Ok(Some(origin))) = timeout(NODE_WITHIN, origin_of_copy(app)).await else {
+        return Ok(());
+    };
+    match folder.newest_of(origin).await {
+        Err(error) if error.kind() == Kind::Conflict => Err(Error::conflict(
+            "this node was restored with --copy, and the folder holds the backups of another node; \
+             to prune them, connect to that node",
+        )
+        .with("destination", folder.name())),
+        found => found.map(drop),
+    }
+}
+
+async fn origin_of_copy(app: &mut App) -> Result<Option<Timestamp>> {
+    let client = app.client().await?;
+    if client.call(GetBackupStatus::default()).await?.is_copy != Some(true) {
+        return Ok(None);
+    }
+    Ok(Some(client.stat("/", At::default()).await?.created))
 }
 
 pub(super) async fn check(
