@@ -48,6 +48,8 @@ impl Connections {
     async fn prepare(&mut self, zone: &Zone, name: &str) -> Result<Vec<String>> {
         let settings = zone.settings();
         if name == ROOT_ZONE && self.is_copy {
+            // An earlier release would ignore the mark, and contact the original's webhooks and peers.
+            zone.raise_format_for_subzones().await?;
             settings.put(COPY, Some("true".into()), Expect::Any).await?;
             zone.renew_origin().await?;
         } else if name == ROOT_ZONE {

@@ -2,7 +2,7 @@
 
 use nexus_tests::{Cli, Home, Node, Polling, run, sh};
 
-use super::{Folder, node_command, node_fails, said};
+use super::{Folder, node_command, node_fails, restored, said};
 use crate::automation::{Receiver, until};
 use crate::federation::share_and_join;
 use crate::sharing::{ok, refused};
@@ -109,6 +109,22 @@ fn a_copy_changes_nothing_around_the_original() {
     // A folder is pruned even if no node answers.
     ok(&copy, &prune);
     assert_eq!(cli.ok(["backup", "list", backups.name()]), "");
+}
+
+#[test]
+fn a_copy_has_a_format_that_earlier_releases_refuse() {
+    let (home, backups) = (Home::new(), Folder::new());
+    let node = home.start();
+    node.cli().ok(["backup", backups.name()]);
+    let other = restored(node.key(), &[], &[backups.name(), "--copy"]);
+    let copy = other.start();
+    let cli = copy.cli();
+    ok(&cli, "zones export root.nxa");
+    let archive = std::fs::read(cli.folder().join("root.nxa")).unwrap();
+    let row = archive.windows(7).position(|it| it == b"vformat").unwrap();
+    // The row's revision is followed by its value of four bytes, which begins with the format.
+    let mut rest = archive[row..][..24].windows(4);
+    assert!(rest.any(|it| matches!(it, [0x1a, 4, 8, 14..])));
 }
 
 #[test]
