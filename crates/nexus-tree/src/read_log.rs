@@ -23,6 +23,9 @@ use tokio::time::Instant;
 use crate::types::Ino;
 use crate::{keys, records};
 
+#[cfg(test)]
+mod tests;
+
 /// The id of the rule that a subzone has from its parent. Any other id is the inode of a directory.
 pub const INHERITED: u64 = 0;
 /// The longest time that an answered read waits before its commit begins.

@@ -203,3 +203,20 @@ impl Site {
         Ok(actors)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_departure_keeps_its_stored_form() {
+        let row = include_str!("../../../../tests/samples/departure-row.json");
+        let departure: Departure = serde_json::from_str(row).unwrap();
+        assert_eq!(
+            setting(&departure.home, &departure.user),
+            "departures/root/ann"
+        );
+        let stored: serde_json::Value = serde_json::from_str(row).unwrap();
+        assert_eq!(encode(departure), stored);
+    }
+}

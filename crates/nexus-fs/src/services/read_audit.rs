@@ -473,3 +473,15 @@ impl Session {
         problems
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Rule;
+
+    #[test]
+    fn a_rule_keeps_its_stored_form() {
+        let row = include_str!("../../../../tests/samples/read-audit-row.json");
+        let rule: Rule = serde_json::from_str(row).unwrap();
+        assert_eq!(serde_json::to_string(&rule).unwrap(), row.trim_end());
+    }
+}
