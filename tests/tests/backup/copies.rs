@@ -124,7 +124,7 @@ fn a_copy_has_a_format_that_earlier_releases_refuse() {
     let row = archive.windows(7).position(|it| it == b"vformat").unwrap();
     // The row's revision is followed by its value of four bytes, which begins with the format.
     let mut rest = archive[row..][..24].windows(4);
-    assert!(rest.any(|it| matches!(it, [0x1a, 4, 8, 14..])));
+    assert!(rest.any(|it| it == [0x1a, 4, 8, 14]));
 }
 
 #[test]
