@@ -8,6 +8,8 @@ use nexus_kernel::Durability;
 use nexus_tests::http::file;
 use nexus_tests::{Cli, Home, Http, Node, Polling};
 
+use crate::federation::share_and_join;
+
 /// Runs commands that are separated by semicolons, and returns the output of the last.
 #[track_caller]
 fn all(cli: &Cli, lines: &str) -> String {
@@ -133,6 +135,30 @@ async fn check_mounts(node: &Node<'_>) {
     node.http().write("/co/hr/pay.md", "three").ok();
     inodes.open(ino, false, 99).await.unwrap();
     assert_eq!(recorded(), ["open /co/hr/pay.md"; 2]);
+}
+
+#[test]
+fn what_leaves_for_a_peer_or_another_zone_is_recorded() {
+    let homes = [Home::new(), Home::new()];
+    let [node, peer] = homes.each_ref().map(Home::start);
+    let (cli, http) = (node.cli(), node.http());
+    all(&cli, "write -p /hr/a 1; write /hr/b 2; write /hr/c 3");
+    all(
+        &cli,
+        "zones create other --at /other; audit start /hr --keep 1d",
+    );
+    share_and_join(&cli, "/hr", &peer.cli(), "/partner");
+    all(&peer.cli(), "cat /partner/a");
+    assert_eq!(reads(&http, "path=/hr"), ["read /hr/a"]);
+    assert!(all(&cli, "audit reads /hr/a").contains("@peer.alice/"));
+
+    all(
+        &cli,
+        "--session out cp nx:/hr/b nx:/other/b; --session out mv /hr/c /other/c",
+    );
+    let mut found = reads(&http, "session=out");
+    found.dedup();
+    assert_eq!(found, ["read /hr/b", "read /hr/c"]);
 }
 
 #[test]

@@ -62,6 +62,18 @@ def test_a_credential_shares_the_rate_limit_of_its_key(node):
             client.list_buckets()
 
 
+def test_a_download_and_a_copy_are_recorded_as_reads(node, s3, bucket):
+    for name in ["fetched", "copied", "inspected"]:
+        s3.put_object(Bucket=bucket, Key=f"hr/{name}", Body=b"secret")
+    node.nexus("audit", "start", f"/{bucket}/hr", "--keep", "1d")
+    s3.head_object(Bucket=bucket, Key="hr/inspected")
+    assert read(s3, bucket, "hr/fetched") == b"secret"
+    s3.copy_object(Bucket=bucket, Key="out", CopySource={"Bucket": bucket, "Key": "hr/copied"})
+    reads = node.rest("GET", "audit/reads", params={"path": f"/{bucket}/hr"}).json()["reads"]
+    found = {(it["action"], it["path"]) for it in reads}
+    assert found == {("read", f"/{bucket}/hr/fetched"), ("copy", f"/{bucket}/hr/copied")}
+
+
 def test_a_session_is_undone_as_a_whole(node, s3, bucket):
     for name in ["changed", "dir/deleted"]:
         s3.put_object(Bucket=bucket, Key=name, Body=b"before", Metadata={"state": "before"})
