@@ -1,6 +1,8 @@
 //! Tests the rate limits of API keys, and the cache store in which nodes share their request
 //! counts.
 
+use std::time::Instant;
+
 use nexus_testkit::redis_server::RedisServer;
 use nexus_tests::{Home, Node, Polling};
 use serde_json::json;
@@ -48,9 +50,12 @@ fn no_answer_changes_when_the_cache_store_dies() {
     work(20);
     Polling::by_request().until("its death is noticed", || connected() < 1.0);
     crate::doctor::wait_for_risk(&node.cli(), "cache", "does not answer");
+    let away = || figure(&node, "nexus_cache_store_away_total");
+    let (began, before) = (Instant::now(), away());
     Polling::by_request().until("what was not counted there is told", || {
         work(40);
-        figure(&node, "nexus_cache_store_away_total") > 0.0
+        // A health check makes five calls, at most every ten seconds.
+        away() - before > 5.0 * (1.0 + (began.elapsed().as_secs_f64() / 10.0).ceil())
     });
     let _server = RedisServer::start_at(port, &[]).expect("the port is free");
     Polling::by_request().until("it is found again", || connected() > 0.0);

@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use nexus_testkit::faults::{Fault, FaultyLink};
@@ -40,15 +41,21 @@ fn doubled_and_lost_messages_leave_no_dangling_mount_and_leak_no_share() {
     let mut random = Random::new(33);
     for round in 0..nexus_tests::widened(6) {
         let fault = [Fault::Twice, Fault::AnswerLost, Fault::Twice, Fault::Lost][round % 4];
-        let mut left = if fault == Fault::Twice {
+        let strikes = if fault == Fault::Twice {
             usize::MAX
         } else {
             1 + random.below(2)
         };
+        let calls = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&calls);
         link.choose(move |request| {
-            let strikes = request.uri.path().contains("ZoneApiService") && left > 0;
-            left -= usize::from(strikes);
-            if strikes { fault } else { Fault::None }
+            // Heartbeats are calls of `Describe`, and must not use up the faults.
+            let path = request.uri.path();
+            let is_change = path.contains("ZoneApiService") && !path.ends_with("/Describe");
+            match is_change && counted.fetch_add(1, Ordering::Relaxed) < strikes {
+                true => fault,
+                false => Fault::None,
+            }
         });
         let directory = format!("/d{round}");
         let joined = cli.run(join_through(&peer, &directory, link.address()).split(' '));
@@ -56,6 +63,7 @@ fn doubled_and_lost_messages_leave_no_dangling_mount_and_leak_no_share() {
             joined.status.success() || fault != Fault::Twice,
             "{joined:?}"
         );
+        assert!(calls.load(Ordering::Relaxed) > 0, "no fault: {joined:?}");
         if joined.status.success() && round > 1 {
             ok(&cli, &format!("zone unmount {directory}"));
         }
