@@ -43,6 +43,11 @@ fn nodes_on_postgresql_pass() {
 }
 
 #[test]
+fn nodes_on_postgresql_with_a_bucket_pass() {
+    drill(Metadata::Postgres, Contents::Bucket, None);
+}
+
+#[test]
 fn one_site_of_two_passes() {
     drill(
         Metadata::Disk,
@@ -70,8 +75,8 @@ fn drill(metadata: Metadata, contents: Contents, other_site: Option<&Cli>) {
 
     let mut live = System::new(metadata, contents, backups.name(), &key);
     live.follow(match metadata {
-        Metadata::Raft => "Restore a cluster",
-        _ => "Restore a node",
+        Metadata::Raft => manual("Restore a cluster"),
+        _ => manual("Restore a node"),
     });
     live.add_member();
     let rounds = rounds_in(&live);
@@ -83,17 +88,31 @@ fn drill(metadata: Metadata, contents: Contents, other_site: Option<&Cli>) {
         exchange(&live, other, "restored");
     }
 
-    let mut copy = System::new(Metadata::Disk, Contents::WithMetadata, backups.name(), &key);
-    copy.follow("Restore a copy");
+    let mut copy = System::new(metadata, contents, backups.name(), &key);
+    copy.follow(commands_for_a_copy(metadata));
     assert_eq!(rounds_in(&copy), rounds);
     copy.ok(&format!("nexus rm {}", order(rounds)));
-    copy.ok("nexus erase --yes /projects/0");
+    // The command reports a failure if the copy's own scheduled backup still holds the content.
+    Polling::by_process().until("the file is erased", || {
+        copy.try_once("nexus erase --yes /projects/0");
+        let read = copy.http().request("GET", &file("/projects/0")).try_send();
+        read.is_ok_and(|it| it.status == 404)
+    });
     if let Some(other) = other_site {
         copy.ok("nexus rm /team/before");
         exchange(&live, other, "beside");
         ok(other, "cat /team/before");
     }
     assert_eq!(rounds_in(&live), rounds + 1);
+}
+
+fn commands_for_a_copy(metadata: Metadata) -> Vec<String> {
+    if metadata != Metadata::Raft {
+        return manual("Restore a copy");
+    }
+    let mut commands = manual("Restore a cluster");
+    commands[0].push_str(" --copy");
+    commands
 }
 
 /// Backs up while a client works and a directory is split off. Returns the numbers of rounds that the
@@ -110,7 +129,7 @@ fn back_up_under_load(system: &System) -> RangeInclusive<u64> {
     }
     thread::scope(|scope| {
         scope.spawn(|| system.split("/projects"));
-        let backup = scope.spawn(|| system.ok(&manual("Backup and restore")[0]));
+        let backup = scope.spawn(|| system.back_up(&manual("Backup and restore")[0]));
         let (mut rounds, pace) = (ROUNDS_BEFORE, Polling::by_request());
         while !backup.is_finished() && pace.pause() {
             work(&http, rounds);

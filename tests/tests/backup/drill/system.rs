@@ -1,6 +1,6 @@
 //! A deployment on which the drill executes the commands of the manual.
 
-use std::process::Command;
+use std::process::{Command, Output};
 
 use nexus_testkit::postgres_server::PostgresServer;
 use nexus_tests::{Home, Http, Polling, Process, WAIT_MAX, binary, new_host, run};
@@ -88,9 +88,9 @@ impl System {
         }
     }
 
-    /// Executes a section of the manual on the first machine.
-    pub(super) fn follow(&mut self, heading: &str) {
-        for line in manual(heading) {
+    /// Executes commands of the manual on the first machine.
+    pub(super) fn follow(&mut self, commands: Vec<String>) {
+        for line in commands {
             if line.starts_with("nexus ") {
                 self.ok(&line);
             } else if line
@@ -122,11 +122,36 @@ impl System {
         }
     }
 
+    pub(super) fn try_once(&self, line: &str) -> Output {
+        self.command(0, line).output().unwrap()
+    }
+
+    /// Runs a backup command. It is repeated only while a leader changes, or twice if the machine
+    /// was too busy to pause the zones in time.
+    pub(super) fn back_up(&self, line: &str) {
+        let (polling, mut missed_cuts) = (Polling::by_process(), 0);
+        loop {
+            let output = self.try_once(line);
+            let words = said(&output);
+            let may_repeat = match output.status.code() {
+                Some(0) => return,
+                Some(8) if words.contains("saved one by one") => {
+                    missed_cuts += 1;
+                    missed_cuts <= 2
+                }
+                _ if self.metadata == Metadata::Disk => false,
+                Some(8) => words.contains("cannot be read and"),
+                code => code == Some(7),
+            };
+            assert!(may_repeat && polling.pause(), "{line}: {words}");
+        }
+    }
+
     /// Splits a directory off, unless an earlier attempt has done so.
     pub(super) fn split(&self, path: &str) {
         let (line, polling) = (format!("nexus zones split {path}"), Polling::by_process());
         loop {
-            let output = self.command(0, &line).output().unwrap();
+            let output = self.try_once(&line);
             if output.status.success() || self.ok("nexus zones mounts").contains(path) {
                 return;
             }
