@@ -71,8 +71,12 @@ impl Repository {
         let archive = async_stream::try_stream! {
             let (mut writer, first) = Writer::begin(&zone.header())?;
             yield first;
+            let mut chunks = Vec::new();
             for chunk in &zone.chunks {
-                let rows = repository.rows_of(chunk).await?;
+                chunks.push(repository.rows_of(chunk).boxed());
+            }
+            let mut chunks = stream::iter(chunks).buffered(AT_ONCE);
+            while let Some(rows) = chunks.try_next().await? {
                 yield writer.rows(rows)?;
             }
             yield writer.rows_end()?;

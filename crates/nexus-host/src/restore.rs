@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use nexus_api::{BackupInfo, RestoreReport};
 use nexus_app::ASYNC;
 use nexus_backup::{Contents, Manifest, ZoneBackup};
 use nexus_fs::Stores;
-use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_kernel::{ByteStream, Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_platform::data_folder::restoring::{
     mark_copy, set_unfinished, stores_of_copy, unfinished,
@@ -18,12 +18,17 @@ use nexus_services::identity::KeyParts;
 use nexus_services::zones::{ListedZone, ZoneList};
 use nexus_store_api::probe::has_rows;
 use nexus_store_api::store_uri::is_same_place;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 use crate::backend::OpenStores;
 use crate::backups::{Destination, Record, Scratch};
 use crate::connections::{Connections, check_bucket_is_empty};
 use crate::import::import_stream;
 use crate::storage::{OfflineRoot, Storage, open_bare};
+
+/// The number of an archive's blocks that are read ahead of the import. Most have about 1 MiB.
+const BLOCKS_AHEAD: usize = 8;
 
 /// Lists the backups in a folder or bucket, oldest first. The default source is the node's own
 /// bucket.
@@ -249,10 +254,28 @@ impl Restore {
             return Ok(RestoreReport { problems, ..report });
         }
         let (archive, source) = self.scratch.archive(&self.from, backup).await?;
-        let report = import_stream(stores, name, archive).await;
+        let report = import_stream(stores, name, read_ahead(archive)).await;
         source.close().await;
         report
     }
+}
+
+/// Reads and verifies the backup in a task of its own, while the import verifies and stores earlier
+/// blocks. Dropping the stream ends the task.
+fn read_ahead(mut archive: ByteStream) -> ByteStream {
+    let ((sender, mut receiver), mut reading) = (mpsc::channel(BLOCKS_AHEAD), JoinSet::new());
+    reading.spawn(async move {
+        while let Some(block) = archive.next().await {
+            if sender.send(block).await.is_err() {
+                break;
+            }
+        }
+    });
+    let blocks = stream::poll_fn(move |context| {
+        let _kept_running = &reading;
+        receiver.poll_recv(context)
+    });
+    blocks.boxed()
 }
 
 /// Makes the root zone's list of zones match the manifest. The two may differ, because zones are

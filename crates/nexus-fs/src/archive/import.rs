@@ -1,6 +1,7 @@
 //! Imports an archive into empty stores, and resumes an import that was interrupted.
 
 use bytes::Bytes;
+use futures::future::join_all;
 use nexus_archive::{BlobName, Block, ChainHash, Header, Progress, Reader};
 use nexus_kernel::{
     Durability, Entry, Error, Kind, Metastore, ObjectStore, PutMode, PutOptions, PutOutcome,
@@ -18,6 +19,8 @@ use crate::zone::Zone;
 
 /// After this many bytes of blobs, the import syncs the object store and records its progress.
 const NOTE_EVERY: u64 = 64 << 20;
+/// The number of blobs that are stored concurrently.
+const BLOBS_AT_ONCE: usize = 16;
 
 /// The minimum number of revisions that a restore skips.
 const REVISIONS_SKIPPED: u64 = 1_000_000_000;
@@ -235,9 +238,16 @@ impl<'a> Import<'a> {
     }
 
     async fn store_blobs(&mut self, blobs: Vec<(BlobName, Bytes)>, at: &Progress) -> Result<()> {
-        for (name, bytes) in blobs {
-            self.unsynced += bytes.len() as u64;
-            self.store_blob(name, bytes).await?;
+        self.unsynced += blobs.iter().map(|it| it.1.len() as u64).sum::<u64>();
+        for batch in blobs.chunks(BLOBS_AT_ONCE) {
+            let mut puts = Vec::new();
+            for (name, bytes) in batch {
+                puts.push(self.store_blob(*name, bytes.clone()));
+            }
+            // After a failure the caller closes the store, so no put may still be running.
+            for stored in join_all(puts).await {
+                stored?;
+            }
         }
         if self.unsynced >= NOTE_EVERY {
             self.objects.sync().await?;
