@@ -15,7 +15,7 @@ use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
 
 use crate::BUCKET;
-use crate::quirks::{Quirk, check_md5};
+use crate::quirks::{Quirk, check_may_write, check_md5};
 
 const REGION: &str = "us-east-1";
 
@@ -244,15 +244,7 @@ impl Shared {
         {
             return Err(s3_error!(ExpiredToken));
         }
-        let token = token.and_then(|it| it.to_str().ok());
-        let is_read_only = self
-            .read_only_tokens
-            .lock()
-            .iter()
-            .any(|it| Some(*it) == token);
-        if is_read_only && !request.method.is_safe() {
-            return Err(s3_error!(AccessDenied));
-        }
+        check_may_write(request, &self.read_only_tokens.lock())?;
         if let Some(quirk) = *self.quirk.lock() {
             quirk.check(request)?;
         }

@@ -52,3 +52,13 @@ pub(crate) fn check_md5(body: &[u8], md5: Option<String>) -> S3Result<()> {
         _ => Ok(()),
     }
 }
+
+/// Refuses a change that is made with one of these session tokens.
+pub(crate) fn check_may_write<T>(request: &S3Request<T>, read_only: &[&str]) -> S3Result<()> {
+    let token = request.headers.get("x-amz-security-token");
+    let token = token.and_then(|it| it.to_str().ok());
+    match token.is_some_and(|it| read_only.contains(&it)) && !request.method.is_safe() {
+        true => Err(s3_error!(AccessDenied)),
+        false => Ok(()),
+    }
+}
