@@ -7,6 +7,7 @@
 //! | `mapping`, `names`, `globs`, `feeds`, `idempotency` | What is rewritten at a mount |
 //! | `entrance` | What a guest may ask |
 //! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
+//! | `ended` | The mounts that only earlier states of a tree have |
 //! | `rules`, `inheritance`, `adopting` | Subzones, which follow the rules above them |
 //! | `removal`, `grants` | How the mount point of a subzone is removed, and who sees it |
 //! | `replacing` | What a restored zone keeps of the zone that it replaces |
@@ -23,6 +24,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod adopting;
+pub(crate) mod ended;
 pub(crate) mod entrance;
 pub(crate) mod erasure;
 pub(crate) mod feeds;

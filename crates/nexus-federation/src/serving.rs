@@ -11,6 +11,7 @@ use nexus_dispatch::requests::Watch;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_kernel::Error;
 
+use crate::mounts::ended::past_trees;
 use crate::mounts::itinerary::Itinerary;
 use crate::mounts::root_space::RootSpace;
 use crate::mounts::router::Router;
@@ -49,8 +50,26 @@ impl Dispatcher for Site {
 }
 
 impl Site {
-    /// Serves a request with the paths of this zone. A zone without mounts allocates nothing here.
+    /// Serves a request with the paths of this zone.
     pub(crate) fn serve_tree<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: AnyRequest,
+    ) -> Answering<'a> {
+        let trees = past_trees(&request);
+        if trees.is_empty() || !caller.via.is_empty() {
+            return self.serve_with_mounts(caller, request);
+        }
+        Box::pin(async move {
+            let ended = self.ended_mounts_in(&caller.context, trees).await?;
+            let mut answer = self.serve_with_mounts(caller, request).await?;
+            answer.left_out.extend(ended);
+            Ok(answer)
+        })
+    }
+
+    /// Follows the mounts that are in use. A zone without any allocates nothing here.
+    fn serve_with_mounts<'a>(
         &'a self,
         caller: &'a Caller,
         mut request: AnyRequest,

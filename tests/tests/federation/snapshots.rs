@@ -93,6 +93,39 @@ fn a_snapshot_includes_subzones_and_crosses_a_border_on_request() {
 }
 
 #[test]
+fn an_earlier_state_names_the_mounts_that_have_ended() {
+    let home = Home::new();
+    let node = home.start();
+    all(
+        &node.cli(),
+        "write -p /co/eng/f 1; write /co/f 1; mkdir /other; zones split /co/eng; snapshots create /co early",
+    );
+    let before = node.http().revision();
+    ok(&node.cli(), "zones unmount /co/eng");
+    let after = node.http().revision();
+    node.kill();
+
+    let node = home.start();
+    let cli = node.cli();
+    for line in [
+        "ls -R /co --at early",
+        "grep 1 /co --at early",
+        "snapshots diff early",
+        "snapshots restore early",
+        &format!("restore /co --to {before}"),
+    ] {
+        let said = warnings(&cli, line);
+        assert!(said.contains("not included (/co/eng)"), "{line}: {said}");
+    }
+    for line in [
+        format!("ls -R /co --at {after}"),
+        format!("ls -R /other --at {before}"),
+    ] {
+        assert_eq!(warnings(&cli, &line), "", "{line}");
+    }
+}
+
+#[test]
 fn a_snapshot_below_a_mount_is_found_by_its_name() {
     let homes = [Home::new(), Home::new()];
     let (node, peer) = (homes[0].start(), homes[1].start());

@@ -411,6 +411,9 @@ impl Site {
         if let Err(error) = self.release(mount).await {
             return Ok(Some(error.message().to_owned()));
         }
+        if mount.root.is_none() && !mount.is_subfork() {
+            state.zone.note_ended_mount(Ino(mount.ino)).await?;
+        }
         state.remove_mount(who, mount.ino).await.map(|()| None)
     }
 

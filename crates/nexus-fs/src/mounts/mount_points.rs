@@ -2,22 +2,28 @@
 //! above the filesystem.
 
 use async_trait::async_trait;
-use nexus_kernel::{Durability, Error, Kind, Result};
+use bytes::Bytes;
+use nexus_kernel::{Durability, Error, KeyRange, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::helpers::is_permitted;
-use nexus_service_api::{Action, Context};
+use nexus_service_api::{Action, Context, Expect};
 use nexus_tree::mounts::MountPoints;
 
 use crate::forks::is_forked;
 use crate::history::log::ChangeKind;
+use crate::keys;
 use crate::records::{ChangeRecord, InodeRecord, MOUNT};
 use crate::resolve::End;
+use crate::services::service_rows::named;
 use crate::session::Session;
 use crate::steps::{CustomStep, Slot, Step, exists};
 use crate::tree::{format_with_mounts, format_with_subzones};
 use crate::tx::Tx;
 use crate::types::{At, FileKind, Ino};
 use crate::zone::Zone;
+
+/// The prefix of the settings `REVISION/INODE`. Each names a mount that had ended by that revision.
+const ENDED: &str = "ended-mounts/";
 
 /// A mount point that a caller can see.
 #[derive(Clone, Debug)]
@@ -73,6 +79,19 @@ impl Zone {
         let step = Step::Custom(Box::new(RemoveMountPoint(ino.0)));
         let caller = self.session(who.clone()).caller;
         caller.run(step, Durability::Sync).await.map(drop)
+    }
+
+    /// Records that a mount has ended, because earlier states still have its mount point.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the metastore.
+    #[doc(hidden)]
+    pub async fn note_ended_mount(&self, ino: Ino) -> Result<()> {
+        let revision = self.shared.tree.revision().await?.0;
+        let (settings, name) = (self.settings(), format!("{ENDED}{revision:020}/{}", ino.0));
+        settings.put(&name, Some(Bytes::new()), Expect::Any).await?;
+        Ok(())
     }
 }
 
@@ -144,6 +163,46 @@ impl Session {
         }
         points.sort_by(|one, other| one.path.split('/').cmp(other.path.split('/')));
         Ok((top.place.path.into_owned(), points))
+    }
+
+    /// Returns the paths of the mounts below a directory of an earlier state that the caller can see, and
+    /// that have [ended](Zone::note_ended_mount) since. `inodes` are further ones that are not recorded yet.
+    ///
+    /// # Errors
+    ///
+    /// As [`stat`](Self::stat).
+    #[doc(hidden)]
+    pub async fn ended_mounts_below(
+        &self,
+        path: &str,
+        at: At,
+        inodes: Vec<u64>,
+    ) -> Result<Vec<String>> {
+        let (view, mut ended, mut paths) = (self.view(at).await?, inodes, Vec::new());
+        let Some(revision) = view.at else {
+            return Ok(paths);
+        };
+        let prefix = keys::setting(ENDED);
+        let mut later = KeyRange::prefix(prefix.clone());
+        later.start = keys::setting(&format!("{ENDED}{:020}", revision.0));
+        for entry in view.scanner(later, 1_000).all().await? {
+            let name = named(entry, &prefix).name;
+            ended.extend(name.split_once('/').and_then(|it| it.1.parse::<u64>().ok()));
+        }
+        if ended.is_empty() {
+            return Ok(paths);
+        }
+        let top = self.resolve_permitted(&view, Action::Stat, path, true);
+        let top = top.await?.ino;
+        for ino in ended {
+            if let Some((path, chain)) = view.path_of(ino).await?
+                && chain.contains(&top)
+                && is_permitted(self.caller.permit(Action::Stat, &path, &chain).await)?
+            {
+                paths.push(path);
+            }
+        }
+        Ok(paths)
     }
 
     /// Returns the mount point with this inode number.

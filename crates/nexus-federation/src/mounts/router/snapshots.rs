@@ -1,7 +1,6 @@
 //! Snapshots in a tree of zones. Each is stored in the zone of its directory, and is found by its name.
 
 use futures::{FutureExt, StreamExt, stream};
-use nexus_api::path::is_within;
 use nexus_api::{
     At, CreateSnapshot, DeleteSnapshot, GetSnapshot, ListSnapshots, MountFilter, NewSnapshot,
     Snapshot, SnapshotPage, StatPath, UpdateSnapshot, WriteOptions, ZONE_MOUNT, ask, convert,
@@ -409,8 +408,8 @@ impl Router {
         Ok(())
     }
 
-    /// If `at` is a snapshot, keeps the mount points below `top` that it includes. It names the others,
-    /// and those that have been unmounted since. A revision includes none.
+    /// If `at` is a snapshot, keeps the mount points below `top` that it includes, and names the others.
+    /// A revision includes none.
     pub(super) async fn keep_included(
         &self,
         who: &Context,
@@ -438,17 +437,6 @@ impl Router {
             |point: &mut Point| included.iter().all(|(ino, _)| *ino != point.mount.ino);
         self.left_out
             .extend(points.extract_if(.., is_omitted).map(|point| point.path));
-        for (ino, path) in included {
-            if is_within(&path, top)
-                && points.iter().all(|point| point.mount.ino != ino)
-                && files
-                    .lstat(&path, nexus_fs::At::try_from(at)?)
-                    .await
-                    .is_ok()
-            {
-                self.left_out.extend([path]);
-            }
-        }
         Ok(())
     }
 }
