@@ -44,6 +44,22 @@ impl Cluster {
         cluster
     }
 
+    /// Like [`of`](Self::of), with extra environment variables for the first start of each member.
+    #[must_use]
+    pub fn of_with(nodes: usize, environment: &[(&str, &str)]) -> Self {
+        let mut cluster = Self::of(1);
+        cluster.take(0).kill();
+        cluster.start_with(0, environment);
+        for _ in 1..nodes {
+            let token = run(&mut cluster.command(0, &["invite"]));
+            let new = cluster.add(Home::new());
+            run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
+            cluster.start_with(new, environment);
+            cluster.wait_until_up_to_date(0, new);
+        }
+        cluster
+    }
+
     /// Like [`of`](Self::of), with members that can hold replicas of zones that span sites.
     #[must_use]
     pub fn site_of(nodes: usize) -> Self {

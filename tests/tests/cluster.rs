@@ -25,6 +25,7 @@ mod placement;
 mod reads;
 mod relaying;
 mod retries;
+mod subzones;
 mod tasks;
 mod watches;
 mod zones;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::OptionFuture;
 use nexus_api::{
-    CreateSnapshot, DeleteSnapshot, ErasePath, EraseReport, Forget, Restrict, Right, Share,
+    CreateSnapshot, DeleteSnapshot, ErasePath, EraseReport, Forget, Restrict, Right, Rights, Share,
     TRASH_DIRECTORY, Undo, Unshare, UpdateSnapshot,
 };
 use nexus_dispatch::requests::Watch;
@@ -27,6 +27,15 @@ fn changes_snapshot(request: &AnyRequest) -> bool {
 
 impl Dispatcher for Site {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        // No role binds an administrator, who must be able to rescue a subzone whose parent is lost.
+        if caller.context.principal.rights != Rights::Admin
+            && self.state.unconfirmed_parent().is_some()
+        {
+            return Box::pin(async move {
+                self.confirm_rules().await?;
+                self.dispatch(caller, request).await
+            });
+        }
         if self.state.is_for_leader(&request) {
             return Box::pin(self.forward_to_leader(caller, request));
         }

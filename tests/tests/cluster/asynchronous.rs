@@ -1,7 +1,7 @@
 //! Tests for zones in async mode.
 
 use nexus_tests::http::{Answer, file};
-use nexus_tests::{Cli, Cluster, Home, Polling, Process, WAIT_MAX, run};
+use nexus_tests::{Cli, Cluster, Polling, Process, WAIT_MAX};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -169,19 +169,8 @@ fn a_stored_loss_fails_only_the_waits_that_it_may_concern() {
 
 /// Returns a cluster in which the zone at `/team` needs member 1 for a quorum, and the root zone does not.
 fn with_two_copies(environment: &[(&str, &str)]) -> Cluster {
-    let mut cluster = Cluster::of(1);
-    cluster.take(0).kill();
     let environment = [environment, &[("NEXUS_CLUSTER_REPLICAS", "2")]].concat();
-    cluster.start_with(0, &environment);
-    for _ in 0..2 {
-        let (token, new) = (
-            run(&mut cluster.command(0, &["invite"])),
-            cluster.add(Home::new()),
-        );
-        run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
-        cluster.start_with(new, &environment);
-        cluster.wait_until_up_to_date(0, new);
-    }
+    let cluster = Cluster::of_with(3, &environment);
     patiently(&cluster.cli(0), "zones create team --at /team");
     cluster.move_zone("team", &[0, 1]);
     let mut transfer = cluster.command(0, &["transfer", &cluster.address(0)]);

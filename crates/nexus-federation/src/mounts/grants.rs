@@ -66,13 +66,15 @@ impl Site {
         Ok(are_known)
     }
 
-    /// In a parent, gets the grants in the subzone that has this reference, and passes them up.
+    /// In a parent, sends the rules to the subzone that has this reference, gets the grants in it, and
+    /// passes them up.
     pub(crate) async fn fetch_grants(&self, reference: String) -> Result<()> {
         let mount = self
             .state
             .mount_with(&reference)
             .filter(|it| it.is_subzone());
         let mount = mount.ok_or_else(mount_ended)?;
+        self.confirm_rules().await?;
         mount.handed_down.forget().await;
         self.hand_down(&mount).await?;
         self.report_grants(false).await;

@@ -3,6 +3,7 @@
 //! A subzone stores a copy of the [`Rules`] that are in force at its mount point, and enforces them
 //! itself. Its parent hands them down after each change, and again before a request crosses if that has
 //! failed. The request carries their [`Version`], so a subzone with an older copy serves nobody.
+//! Requests that come another way wait until a subzone that has been opened has asked its parent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use serde_json::Value;
 
 use crate::mounts::mapping::rebase;
 use crate::mounts::names;
-use crate::mounts::router::merging::ZONES_AT_ONCE;
+use crate::mounts::router::merging::{ZONES_AT_ONCE, is_closed};
 use crate::mounts::rules::{Inherited, Parent, ROW, Rules, Stamp, Subzone, Version};
 use crate::records::MountRecord;
 use crate::site::{InheritableRules, Site};
@@ -39,6 +40,22 @@ impl Federation {
         let mounts = self.mounts.all();
         let subzones = mounts.values().filter(|it| it.is_subzone() && !it.is_ended);
         subzones.cloned().collect()
+    }
+
+    /// Returns the subzone of this zone that a mount of any kind leads into.
+    pub(crate) fn subzone_at(&self, mount: &MountRecord) -> Option<Arc<MountRecord>> {
+        let mounts = self.mounts.all();
+        let mut subzones = mounts.values().filter(|it| it.is_subzone() && !it.is_ended);
+        subzones.find(|it| it.target == mount.target).cloned()
+    }
+
+    /// Returns the parent if this subzone may have missed a change of its rules, and is able to ask.
+    pub(crate) fn unconfirmed_parent(&self) -> Option<Parent> {
+        let is_confirmed = self.inheritance.is_confirmed.load(Ordering::Acquire);
+        if is_confirmed || self.is_read_only || self.is_shared() {
+            return None;
+        }
+        self.parent()
     }
 
     pub(crate) fn stamp(&self) -> Result<Stamp> {
@@ -190,6 +207,26 @@ impl Site {
         }
     }
 
+    /// Gets the present rules from the parent, if this subzone may have missed a change.
+    pub(crate) async fn confirm_rules(&self) -> Result<()> {
+        let Some(parent) = self.state.unconfirmed_parent() else {
+            return Ok(());
+        };
+        let call = Call::FetchGrants(parent.reference);
+        // A parent that is gone, or whose mount has ended, has no rules for this zone.
+        if let Err(error) = self.try_call::<()>(&parent.zone, call).await
+            && !is_closed(&error)
+        {
+            let message = "this subzone cannot get the present roles from the zone above it; try again \
+                 when that zone works, or use an admin key";
+            let refusal = Error::unavailable(message).with("zone", &parent.zone);
+            return Err(refusal.because(error));
+        }
+        let is_confirmed = &self.state.inheritance.is_confirmed;
+        is_confirmed.store(true, Ordering::Release);
+        Ok(())
+    }
+
     /// Hands the rules down to the subzones that lack them. One that is out of reach gets them
     /// before the next request crosses, or from a later sweep.
     pub(crate) async fn hand_down_to_all(&self) {
@@ -244,9 +281,13 @@ impl Site {
                 Some(state.shares.roles_from_split().await?)
             }
         };
-        if let Some(old) = old {
-            self.replace_rules(old, new).await?;
-        }
+        let replaced = match old {
+            Some(old) => self.replace_rules(old, new).await,
+            None => Ok(()),
+        };
+        let is_confirmed = &state.inheritance.is_confirmed;
+        is_confirmed.store(replaced.is_ok(), Ordering::Release);
+        replaced?;
         drop(turn);
         self.hand_down_to_all().await;
         self.grants_for_parent().await

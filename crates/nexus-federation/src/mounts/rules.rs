@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::{Service, Settings};
@@ -107,6 +107,8 @@ pub(crate) struct Grants {
 pub(crate) struct Inheritance {
     pub row: Register<Inherited>,
     pub receiving: tokio::sync::Mutex<()>,
+    /// Whether the parent has shown, since this zone was opened, that the stored rules are its present ones.
+    pub is_confirmed: AtomicBool,
     /// The grants that the parent knows of.
     pub reported: tokio::sync::Mutex<Option<Arc<Grants>>>,
     /// Counts the changes of rules other than roles.
@@ -126,6 +128,7 @@ impl Inheritance {
         Ok(Self {
             row: Register::open(settings).await?,
             receiving: tokio::sync::Mutex::default(),
+            is_confirmed: AtomicBool::new(false),
             reported: tokio::sync::Mutex::default(),
             changes: AtomicU64::new(0),
             found_empty: AtomicU64::new(found_empty.into()),
@@ -142,9 +145,13 @@ impl Inheritance {
     pub(crate) async fn check(&self, sent: Version) -> Result<()> {
         let is_current = || {
             let stored = self.row.get(ROW).filter(|it| it.replaces.is_none());
-            stored.is_some_and(|it| {
+            let is_current = stored.is_some_and(|it| {
                 it.version.digest == sent.digest || it.version.revision > sent.revision
-            })
+            });
+            if is_current && !self.is_confirmed.load(Ordering::Acquire) {
+                self.is_confirmed.store(true, Ordering::Release);
+            }
+            is_current
         };
         if is_current() {
             return Ok(());

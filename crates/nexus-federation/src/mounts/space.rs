@@ -145,7 +145,9 @@ impl Point {
             .as_ref()
             .is_err_and(|error| error.fact(OUTDATED_RULES).is_some())
         {
-            self.site.forget_handed_down(&self.mount).await;
+            let subzone = self.site.state.subzone_at(&self.mount);
+            let subzone = subzone.unwrap_or_else(|| Arc::clone(&self.mount));
+            self.site.forget_handed_down(&subzone).await;
         }
         let is_refused = |error: &Error| error.outcome() == Outcome::NotApplied;
         if is_relaxed && !answer.as_ref().is_err_and(is_refused) {

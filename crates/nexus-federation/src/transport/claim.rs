@@ -12,6 +12,7 @@ use nexus_services::sharing::Shares;
 use serde::{Deserialize, Serialize};
 
 use crate::mounts::mapping::rebase;
+use crate::mounts::router::merging::is_closed;
 use crate::mounts::rules::Version;
 use crate::mounts::space::Point;
 use crate::mounts::{links, names};
@@ -47,6 +48,9 @@ pub(crate) struct Claim {
     /// For a subzone, the rules that it must have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rules: Option<Version>,
+    /// Whether the caller enters that subzone by a further mount, which is a border.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_at_border: bool,
     #[serde(default)]
     home: Home,
 }
@@ -144,6 +148,7 @@ impl Claim {
             depth: who.guest().map_or(0, |guest| guest.depth) + 1,
             administers: false,
             rules: None,
+            is_at_border: false,
             home: sent_home(shares, context, point),
         })
     }
@@ -171,7 +176,17 @@ impl Claim {
             claim.administers = shares
                 .delegation(who)
                 .map_or(is_admin, |it| it.from.rights == Rights::Admin);
-        } else if is_admin && needed == Right::Admin {
+            return Ok(claim);
+        }
+        if let Some(subzone) = state.subzone_at(&point.mount) {
+            claim.is_at_border = true;
+            claim.rules = match point.site.hand_down(&subzone).await {
+                // The zone has been restored, and is no longer a subzone.
+                Err(error) if is_closed(&error) => None,
+                version => Some(version?),
+            };
+        }
+        if is_admin && needed == Right::Admin {
             let home = guest::split(&who.id).map_or(&*who.zone, |(home, _)| home);
             claim.administers = home == ROOT_ZONE || is_root_administrator(who);
         }
@@ -285,7 +300,7 @@ impl Claim {
         };
         let (user, is_subzone) = (
             self.home.user.as_ref().map(abroad),
-            self.rules.is_some() && !names::is_peer(home),
+            self.rules.is_some() && !self.is_at_border && !names::is_peer(home),
         );
         let border = (!is_subzone).then_some(reference.directory);
         let housed = zone.with_home(
