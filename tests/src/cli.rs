@@ -8,7 +8,11 @@ use std::thread;
 use tempfile::TempDir;
 
 use crate::node::bare;
+use crate::polling::Polling;
 use crate::tools::binary;
+
+/// The exit status of a command whose node is unreachable or unavailable.
+const UNAVAILABLE: i32 = 7;
 
 /// A runner for the `nexus` command. It puts a node's URL and an API key in the environment, and
 /// has its own temporary working folder.
@@ -50,6 +54,31 @@ impl Cli {
     #[track_caller]
     pub fn run<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Output {
         self.run_with_input(arguments, b"")
+    }
+
+    /// Like [`run`](Self::run), but repeats the command while the node is unavailable, as it may be on a
+    /// busy machine.
+    #[track_caller]
+    pub fn run_patiently<A: AsRef<OsStr>>(
+        &self,
+        arguments: impl IntoIterator<Item = A> + Clone,
+    ) -> Output {
+        let polling = Polling::by_process();
+        loop {
+            let output = self.run(arguments.clone());
+            if output.status.code() != Some(UNAVAILABLE) || !polling.pause() {
+                return output;
+            }
+        }
+    }
+
+    /// Like [`ok`](Self::ok), but [repeats](Self::run_patiently) the command while the node is unavailable.
+    #[track_caller]
+    pub fn ok_patiently<A: AsRef<OsStr>>(
+        &self,
+        arguments: impl IntoIterator<Item = A> + Clone,
+    ) -> String {
+        succeeded(&self.run_patiently(arguments))
     }
 
     /// Runs the command with `input` on its standard input, and returns its output.

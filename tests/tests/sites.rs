@@ -8,3 +8,4 @@ mod modes;
 mod replicas;
 mod reports;
 mod restored;
+mod subzones;

@@ -8,7 +8,7 @@
 //! | `entrance` | What a guest may ask |
 //! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
 //! | `ended` | The mounts that only earlier states of a tree have |
-//! | `rules`, `inheritance`, `adopting` | Subzones, which follow the rules above them |
+//! | `rules`, `inheritance`, `gaps`, `adopting` | Subzones, which follow the rules above them |
 //! | `removal`, `grants` | How the mount point of a subzone is removed, and who sees it |
 //! | `replacing` | What a restored zone keeps of the zone that it replaces |
 //! | `forking` | Forks and merges that include subzones |
@@ -29,6 +29,7 @@ pub(crate) mod entrance;
 pub(crate) mod erasure;
 pub(crate) mod feeds;
 pub(crate) mod forking;
+pub(crate) mod gaps;
 pub(crate) mod globs;
 pub(crate) mod grants;
 pub(crate) mod hooks;

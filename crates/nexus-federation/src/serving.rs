@@ -12,6 +12,7 @@ use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_kernel::Error;
 
 use crate::mounts::ended::past_trees;
+use crate::mounts::gaps::RuleChange;
 use crate::mounts::itinerary::Itinerary;
 use crate::mounts::root_space::RootSpace;
 use crate::mounts::router::Router;
@@ -119,13 +120,15 @@ impl Site {
             let (right, stamp) = (request.row.right, self.state.stamp().ok());
             let no_split = changes_snapshot(&request).then(|| self.state.snapshot_changes.read());
             let _no_split = OptionFuture::from(no_split).await;
+            let change = RuleChange::of(caller, &request);
             let answer = router.route(caller, request).await;
             if right == Right::Admin {
                 self.state.inheritance.note_change();
             }
             let mut answer = answer?;
             if right != Right::Read && stamp != self.state.stamp().ok() {
-                self.hand_down_to_all().await;
+                let missed = self.hand_down_change(&caller.context, change).await;
+                answer.left_out.extend(missed);
             }
             if let Some(report) = answer.get_mut::<EraseReport>() {
                 for (parent, _) in self.split_from().await.map_err(Error::outcome_unknown)? {

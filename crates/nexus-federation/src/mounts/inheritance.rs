@@ -21,7 +21,7 @@ use serde_json::Value;
 use crate::mounts::mapping::rebase;
 use crate::mounts::names;
 use crate::mounts::router::merging::{ZONES_AT_ONCE, is_closed};
-use crate::mounts::rules::{Inherited, Parent, ROW, Rules, Stamp, Subzone, Version};
+use crate::mounts::rules::{Gap, Inherited, Parent, ROW, Receipt, Rules, Stamp, Subzone, Version};
 use crate::records::MountRecord;
 use crate::site::{InheritableRules, Site};
 use crate::state::Federation;
@@ -147,9 +147,10 @@ impl Site {
             Some(before) if before.rules == now.rules => before,
             _ if self.state.is_read_only => now,
             _ => {
-                let grants: Vec<Vec<String>> = self
-                    .call(&zone, Call::Inherit(Box::new(now.clone())))
+                let (grants, gaps) = self
+                    .call::<Receipt>(&zone, Call::Inherit(Box::new(now.clone())))
                     .await?;
+                *known.gaps.lock() = gaps;
                 self.state
                     .shares
                     .set_grants_inside(mount.ino, &self.state.name, &grants)
@@ -227,12 +228,12 @@ impl Site {
         Ok(())
     }
 
-    /// Hands the rules down to the subzones that lack them. One that is out of reach gets them
-    /// before the next request crosses, or from a later sweep.
-    pub(crate) async fn hand_down_to_all(&self) {
+    /// Hands the rules down to the subzones that lack them, and returns where they are not in force. A
+    /// subzone that is out of reach gets them before the next request crosses, or from a later sweep.
+    pub(crate) async fn hand_down_to_all(&self) -> Vec<Gap> {
         let state = &self.state;
         if state.is_read_only {
-            return;
+            return Vec::new();
         }
         let offers = Vec::from_iter(
             state
@@ -242,25 +243,44 @@ impl Site {
         );
         stream::iter(offers)
             .buffer_unordered(ZONES_AT_ONCE)
-            .count()
-            .await;
+            .concat()
+            .await
     }
 
-    async fn offer_rules(&self, mount: Arc<MountRecord>) {
-        if let Err(error) = promptly(self.hand_down(&mount)).await {
-            tracing::warn!(%error, zone = mount.label(), "a subzone lacks the rules above it; will retry");
+    async fn offer_rules(&self, mount: Arc<MountRecord>) -> Vec<Gap> {
+        let mut gaps = match promptly(self.hand_down(&mount)).await {
+            Ok(_) => mount.handed_down.take_gaps(),
+            Err(error) => {
+                tracing::warn!(%error, zone = mount.label(), "a subzone lacks the rules above it; will retry");
+                vec![Gap::whole(false)]
+            }
+        };
+        if gaps.is_empty() {
+            return gaps;
         }
+        let Ok(Some(top)) = self.state.path_of(mount.ino).await else {
+            return Vec::new();
+        };
+        for gap in &mut gaps {
+            gap.point = mount.ino;
+            rebase(&mut gap.path, "/", &top);
+        }
+        gaps
     }
 
-    /// Puts the parent's rules in force in this subzone, unless it has later ones. Returns the grants
-    /// below its root, whose holders must be able to see the mount point.
-    pub(crate) async fn inherit(&self, new: Inherited) -> Result<Vec<Vec<String>>> {
-        let (state, parent) = (&self.state, &new.rules.parent);
+    /// Puts the parent's rules in force in this subzone, unless it has later ones.
+    pub(crate) async fn inherit(&self, rules: Inherited) -> Result<Receipt> {
+        let (state, mut new) = (&self.state, rules);
         let turn = state.inheritance.receiving.lock().await;
         state
             .references
-            .get(&parent.reference)
+            .get(&new.rules.parent.reference)
             .ok_or_else(mount_ended)?;
+        if state.is_shared() {
+            // The row says what is in force, so that the zone catches up when it has one site again.
+            let old = state.inheritance.row.get(ROW);
+            new.rules.others = old.map(|it| it.rules.others.clone()).unwrap_or_default();
+        }
         let old = match state.inheritance.row.get(ROW) {
             Some(old) if old.version.revision > new.version.revision => None,
             Some(old) if old.rules == new.rules && old.replaces.is_none() => {
@@ -289,8 +309,11 @@ impl Site {
         is_confirmed.store(replaced.is_ok(), Ordering::Release);
         replaced?;
         drop(turn);
-        self.hand_down_to_all().await;
-        self.grants_for_parent().await
+        let mut gaps = self.hand_down_to_all().await;
+        if state.is_shared() {
+            gaps.push(Gap::whole(true));
+        }
+        Ok((self.grants_for_parent().await?, gaps))
     }
 
     async fn replace_rules(&self, mut old_roles: Vec<String>, new: Inherited) -> Result<()> {

@@ -77,6 +77,31 @@ impl Registered for Inherited {
 /// Changes whenever the rules at a mount point may have: with a role, a moved directory or another rule.
 pub(crate) type Stamp = (Revision, Option<u64>, u64);
 
+/// A subzone, at any depth, in which some of the rules above it are not in force.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Gap {
+    /// The first mount point on the way to it.
+    pub point: u64,
+    pub path: String,
+    /// Whether it follows the roles, as a zone that spans sites does. Otherwise a hand-down has failed.
+    pub has_roles: bool,
+}
+
+impl Gap {
+    /// Describes a whole zone, as it sees itself.
+    pub(crate) fn whole(has_roles: bool) -> Self {
+        Self {
+            point: 0,
+            path: "/".to_owned(),
+            has_roles,
+        }
+    }
+}
+
+/// A subzone's reply to its rules: the grants below its root, whose holders must be able to see the mount
+/// point, and the gaps in it.
+pub(crate) type Receipt = (Vec<Vec<String>>, Vec<Gap>);
+
 /// What a parent knows of the rules that one subzone has.
 #[derive(Default)]
 pub(crate) struct HandedDown {
@@ -84,9 +109,19 @@ pub(crate) struct HandedDown {
     pub sent: tokio::sync::Mutex<Option<Inherited>>,
     /// On a follower, the revision of the rules that the leader is known to have handed down.
     pub confirmed: tokio::sync::Mutex<Option<u64>>,
+    /// The gaps in the subzone's last reply.
+    pub gaps: Mutex<Vec<Gap>>,
 }
 
 impl HandedDown {
+    /// Returns the gaps in the subzone. A failure is returned once, because the subzone repairs it unseen.
+    pub(crate) fn take_gaps(&self) -> Vec<Gap> {
+        let mut known = self.gaps.lock();
+        let gaps = known.clone();
+        known.retain(|it| it.has_roles);
+        gaps
+    }
+
     /// Makes the next request hand the rules down again.
     pub(crate) async fn forget(&self) {
         let mut sent = self.sent.lock().await;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nexus_api::{Consistency, JoinReplica, ReplicaInvitation, ShareReplica, ShareZone, ask};
 use nexus_dispatch::AnyRequest;
 use nexus_dispatch::requests::Raw;
-use nexus_kernel::{Error, Outcome, Result};
+use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_proto::v1::EnrolSiteRequest;
 use nexus_service_api::{Context, PrincipalKind, Rights};
@@ -84,6 +84,8 @@ impl Roster {
             used_by: None,
         };
         let others = self.group()?.others();
+        let mut notes = notes(&self.zone, mode, others.len() + 2);
+        notes.extend(self.note_about_subzone(mode).await?);
         self.try_update(|group| {
             group.invitations.retain(|_, it| {
                 it.used_by
@@ -113,8 +115,29 @@ impl Roster {
             id: ticket.share,
             url: ticket.address.url,
             expires,
-            notes: notes(&self.zone, mode, others.len() + 2),
+            notes,
         })
+    }
+
+    /// Says which rules a subzone loses when it has other sites.
+    async fn note_about_subzone(&self, mode: Consistency) -> Result<Option<String>> {
+        let is_subzone = match self.ask::<bool>(ModeCall::IsSubzone).await {
+            // An older version has no subzones.
+            Err(error) if error.kind() == Kind::Unsupported => false,
+            answer => answer?,
+        };
+        let note = match mode {
+            Consistency::Eventual => {
+                "This is a subzone. The hooks, quotas, retention policies and records of reads above it \
+                 apply only at this site, and only in eventual mode."
+            }
+            _ => {
+                "This is a subzone. Once another site has joined, it follows only the roles above it: \
+                 hooks and quotas stop applying, and changes to retention policies and records of reads \
+                 no longer reach it."
+            }
+        };
+        Ok(is_subzone.then(|| note.to_owned()))
     }
 
     /// Fails if this site could not hold the zone together with others in a mode.

@@ -37,6 +37,7 @@ pub(crate) enum ModeCall {
     /// Returns the references of local mounts, each with the path of its directory.
     References,
     HasMounts,
+    IsSubzone,
     /// Returns the name under which this site joined, unless it was the first.
     JoinedAs,
     SitesChanged,

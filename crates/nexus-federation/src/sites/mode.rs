@@ -76,6 +76,7 @@ impl Site {
                     self.state.has_mounts() || !self.state.mounted_zones(true).is_empty(),
                 ));
             }
+            ModeCall::IsSubzone => return Ok(encode(self.state.parent().is_some())),
             ModeCall::JoinedAs => return Ok(encode(&self.state.joined_as)),
             ModeCall::References => return self.local_references().await.map(encode),
             ModeCall::Set(mode) => self.set_mode(mode).await?,

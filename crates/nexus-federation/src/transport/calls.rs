@@ -74,7 +74,7 @@ pub(crate) enum Call {
         former: u64,
         subject: Option<String>,
     },
-    /// Gives a subzone the rules above it, and returns the grants inside it.
+    /// Gives a subzone the rules above it, and returns its `Receipt`.
     Inherit(Box<Inherited>),
     /// Asks a zone's own leader to ensure that a subzone has the rules, or to send them `again`.
     HandDown {
