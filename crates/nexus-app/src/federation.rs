@@ -243,6 +243,13 @@ impl Node for Neighbours {
         }
     }
 
+    fn unchecked_members(&self, feature: Feature) -> Vec<String> {
+        match &self.zone.services.member {
+            Some(member) => member.unchecked_members(feature),
+            None => Vec::new(),
+        }
+    }
+
     fn zone_names(&self) -> Vec<String> {
         if let Some(member) = &self.zone.services.member {
             return member.zone_names();

@@ -123,6 +123,12 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// Returns the addresses of the members whose version [`has_older_member`](Self::has_older_member)
+    /// could not find out.
+    fn unchecked_members(&self, _feature: Feature) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the names of all zones but the root zone. Only the root zone's list is never stale.
     fn zone_names(&self) -> Vec<String>;
 

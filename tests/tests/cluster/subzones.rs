@@ -82,3 +82,22 @@ fn a_subzone_that_is_down_is_named_and_returns_with_the_new_roles() {
     assert_eq!(read_inside(), [false; 3]);
     assert_eq!(read(&cluster, 0, "/co/eng/f"), b"old");
 }
+
+#[test]
+fn a_split_warns_of_a_member_whose_version_is_unknown() {
+    let mut cluster = Cluster::of(3);
+    cluster.take(2).kill();
+    let (admin, polling) = (cluster.cli(0), Polling::by_process());
+    // A split fails while the dead member is still expected to lead. Its outcome may be unknown.
+    for number in 0..u32::MAX {
+        admin.ok_patiently(["mkdir", "-p", &format!("/part{number}")]);
+        let split = admin.run(["zones", "split", &format!("/part{number}")]);
+        let said = String::from_utf8_lossy(&split.stderr);
+        if split.status.success() {
+            assert!(said.contains("which version"), "{said}");
+            assert!(said.contains(&cluster.address(2)), "{said}");
+            return;
+        }
+        assert!(polling.pause(), "{said}");
+    }
+}

@@ -45,6 +45,19 @@ impl MemberZones {
         join_all(probes).await.contains(&true)
     }
 
+    /// Returns the addresses of the members that were asked about the feature, and have never answered.
+    pub(crate) fn unchecked_members(&self, feature: Feature) -> Vec<String> {
+        let mut members = self.cluster.members();
+        let known = self.versions.0.lock();
+        members.retain(|it| {
+            matches!(
+                known.get(&(it.id, feature)),
+                Some(Known::Unreachable { .. })
+            )
+        });
+        members.into_iter().map(|it| it.address).collect()
+    }
+
     async fn is_older(self: &Arc<Self>, node: NodeId, feature: Feature) -> bool {
         let begun = Instant::now();
         let known = match timeout(PROBE_WITHIN, self.probe(node, feature)).await {

@@ -16,7 +16,7 @@ use crate::mounts::managing::Action;
 use crate::mounts::mounting::Place;
 use crate::mounts::names;
 use crate::records::{MountRecord, ReferenceKind, SplitKind, SplitRecord, Target};
-use crate::site::{Site, no_such_zone};
+use crate::site::{Feature, Site, no_such_zone};
 use crate::transport::calls::{Call, RootCall, not_applied};
 use crate::transport::sent::{Proto, SentContext};
 
@@ -79,15 +79,18 @@ impl Site {
                     .await
                     .map(|()| SplitKind::Subzone)?,
             };
-            self.manage(
-                &who,
-                &request.path,
-                Action::Split {
-                    name: request.name,
-                    kind,
-                },
-            )
-            .await
+            let name = request.name;
+            let action = Action::Split { name, kind };
+            let mut split = self.manage::<ZoneSplit>(&who, &request.path, action).await?;
+            let unchecked = self.node.unchecked_members(Feature::Subzones);
+            if kind == SplitKind::Subzone && !unchecked.is_empty() {
+                split.warnings.push(format!(
+                    "these members did not say which version they run: {}; a release without subzones \
+                     cannot open the zone that was split, so upgrade them if they run one",
+                    unchecked.join(", ")
+                ));
+            }
+            Ok(split)
         })
         .await
     }
