@@ -34,7 +34,7 @@ pub use incarnations::INCARNATION_HEADER;
 pub use mounts::hooks::HookSender;
 pub use mounts::itinerary::Itinerary;
 pub use mounts::links::LinkedTree;
-pub use mounts::router::upload_state;
+pub use mounts::router::{ROUTED_OPERATIONS, upload_state};
 pub use mounts::rules::{Parent, Subzone};
 pub use mounts::sub_agents::add_sub_agents;
 pub use mounts::tree_watch::watch_tree;

@@ -3,7 +3,7 @@
 //!
 //! `NEXUS_REPLAY` selects one seed, or a file with the trace that a failure has printed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use nexus_api::{Asks, AtMount, Right, Routing};
@@ -33,6 +33,7 @@ struct Plan {
     refuse_hidden_paths: Vec<String>,
     status_only: Vec<String>,
     not_compared: Vec<String>,
+    must_succeed: Vec<String>,
 }
 
 fn pick<'a, T>(random: &mut Random, items: &'a [T]) -> &'a T {
@@ -229,6 +230,7 @@ struct Trial<'a> {
     /// The steps that changed something or differed, with the differences as comments.
     story: Vec<String>,
     differences: usize,
+    succeeded: &'a mut BTreeSet<&'static str>,
 }
 
 impl Trial<'_> {
@@ -278,6 +280,9 @@ impl Trial<'_> {
             return false;
         }
         let plain = send(plain, operation, &request);
+        if plain.status.max(split.status) < 300 {
+            self.succeeded.insert(operation.row.name);
+        }
         let is_excused = match plain.status == split.status {
             true => names(&self.plan.status_only, operation),
             false => {
@@ -321,7 +326,7 @@ impl Trial<'_> {
 }
 
 /// Returns a trace that reproduces the differences, if there are any.
-fn run(plan: &Plan, steps: Vec<String>) -> Option<String> {
+fn run(plan: &Plan, steps: Vec<String>, succeeded: &mut BTreeSet<&'static str>) -> Option<String> {
     let homes = [Home::new(), Home::new()];
     let nodes = homes.each_ref().map(Home::start);
     let [plain, split] = nodes.each_ref().map(|node| callers(node, plan));
@@ -331,6 +336,7 @@ fn run(plan: &Plan, steps: Vec<String>) -> Option<String> {
         split,
         story: Vec::new(),
         differences: 0,
+        succeeded,
     };
     let agree = steps.into_iter().all(|step| {
         let before = trial.differences;
@@ -346,6 +352,20 @@ fn run(plan: &Plan, steps: Vec<String>) -> Option<String> {
     (!is_same || !was_split).then(|| trial.story.join("\n"))
 }
 
+/// Two refusals agree whatever a split does, so an operation that never succeeds is not tested.
+#[expect(
+    clippy::print_stderr,
+    reason = "the list shows which inputs the plan lacks"
+)]
+fn check_successes(plan: &Plan, succeeded: &BTreeSet<&'static str>) {
+    let mut never = BTreeSet::from_iter(plan.operations(&[]).iter().map(|it| it.row.name));
+    never.retain(|name| !succeeded.contains(name));
+    eprintln!("these operations never succeeded: {never:?}");
+    for name in &plan.must_succeed {
+        assert!(succeeded.contains(name.as_str()), "{name} never succeeded");
+    }
+}
+
 #[test]
 #[expect(
     clippy::disallowed_methods,
@@ -354,7 +374,9 @@ fn run(plan: &Plan, steps: Vec<String>) -> Option<String> {
 fn a_split_tree_answers_like_a_plain_one() {
     let read = |path: &str| std::fs::read_to_string(path).unwrap();
     let plan: Plan = toml::from_str(&read("tests/federation/differential.toml")).unwrap();
-    let cases = match std::env::var("NEXUS_REPLAY") {
+    let (replay, mut succeeded) = (std::env::var("NEXUS_REPLAY"), BTreeSet::new());
+    let is_replay = replay.is_ok();
+    let cases = match replay {
         Ok(case) => vec![case],
         Err(_) => (0..widened(2)).map(|seed| seed.to_string()).collect(),
     };
@@ -364,7 +386,10 @@ fn a_split_tree_answers_like_a_plain_one() {
             Err(_) => read(case).lines().map(str::to_owned).collect(),
         };
         steps.retain(|line| !line.is_empty() && !line.starts_with('#'));
-        run(&plan, steps).map(|trace| format!("# NEXUS_REPLAY={case}\n{trace}"))
+        run(&plan, steps, &mut succeeded).map(|trace| format!("# NEXUS_REPLAY={case}\n{trace}"))
     }));
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    if !is_replay {
+        check_successes(&plan, &succeeded);
+    }
 }

@@ -55,6 +55,7 @@ mod undoing;
 mod uploading;
 mod watching;
 
+pub use handlers::ROUTED_OPERATIONS;
 pub(crate) use listing::CURSOR;
 pub use uploading::upload_state;
 

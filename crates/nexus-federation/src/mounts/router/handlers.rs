@@ -5,13 +5,13 @@ use std::any::TypeId;
 use futures::FutureExt;
 use nexus_api::*;
 use nexus_dispatch::requests::{
-    BeginUpload, ContinueUpload, FindLinkTarget, FindMissingGlobBase, InBucket, OpenFile, ReadFile,
-    Watch,
+    BeginUpload, ContinueUpload, FindLinkTarget, FindMissingGlobBase, InBucket, LocateMemory,
+    LocateSkillFile, OpenFile, ReadFile, Watch,
 };
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Items};
 use nexus_types::objects::{DeleteBucket, DeleteObjects, ListMultiparts, ListObjects};
 
-use super::{Router, homes};
+use super::Router;
 use crate::transactions::{BatchPart, LocateZones};
 
 macro_rules! handlers {
@@ -22,12 +22,12 @@ macro_rules! handlers {
                     let answer = self.$method(caller, request.into_inner::<$type>());
                     return Box::pin(answer.map(|answer| answer.map(AnyAnswer::new)));
                 })*
-                if homes::is_about_knowledge(&request) {
-                    return self.knowledge(caller, request);
-                }
-                Box::pin(self.forward(caller, request))
+                self.forward_or_go_home(caller, request)
             }
         }
+
+        /// The names of the operations for which the router does more than forward them.
+        pub const ROUTED_OPERATIONS: &[&str] = &[$(<$type as Operation>::ROW.name,)*];
     };
 }
 
@@ -46,6 +46,19 @@ handlers! {
     GetSearchStatus => search_status,
     Recall => recall,
     Remember => remember,
+    Forget => forget_memory,
+    ConsolidateMemories => consolidate,
+    GetMemoryGraph => memory_graph,
+    LocateMemory => locate_memory,
+    RegisterMemories => register_memories,
+    UnregisterMemories => unregister_memories,
+    ListMemoryDirectories => memory_directories,
+    ListSkills => list_skills,
+    GetSkill => skill,
+    LocateSkillFile => skill_file,
+    InstallSkill => install_skill,
+    ImportSkills => import_skills,
+    ExportSkill => export_skill,
     FindLinkTarget => link_target,
     Copy => copy,
     MakeFork => fork,

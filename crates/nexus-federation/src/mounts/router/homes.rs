@@ -1,14 +1,6 @@
 //! Routes the requests whose directory follows from the caller's key.
 
-use std::any::TypeId;
-
-use futures::FutureExt;
-use nexus_api::{
-    ConsolidateMemories, ExportSkill, Forget, GetMemoryGraph, GetPlaybook, GetSkill, ImportSkills,
-    InstallSkill, ListMemoryDirectories, ListPlaybooks, ListSkills, MountFilter, Operation, Recall,
-    RegisterMemories, UnregisterMemories, UpdatePlaybook,
-};
-use nexus_dispatch::requests::{LocateMemory, LocateSkillFile};
+use nexus_api::{GetPlaybook, ListPlaybooks, MountFilter, Operation, UpdatePlaybook};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
@@ -18,21 +10,6 @@ use super::Router;
 use crate::mounts::space::Point;
 use crate::transport::claim::home_beyond;
 
-/// Returns whether a request is about memories, trajectories, playbooks or skills.
-pub(super) fn is_about_knowledge(request: &AnyRequest) -> bool {
-    [
-        Recall::ROW.group,
-        GetPlaybook::ROW.group,
-        GetSkill::ROW.group,
-    ]
-    .contains(&request.row.group)
-        || [
-            TypeId::of::<LocateMemory>(),
-            TypeId::of::<LocateSkillFile>(),
-        ]
-        .contains(&request.operation())
-}
-
 /// Returns whether the zone beyond a mount point finds the caller's default directories by itself.
 pub(super) fn knows_home(who: &Context, point: &Point) -> bool {
     point.mount.is_subzone() || home_beyond(&who.principal, point).is_some()
@@ -40,43 +17,23 @@ pub(super) fn knows_home(who: &Context, point: &Point) -> bool {
 
 #[compile_once]
 impl Router {
-    pub(super) fn knowledge<'a>(
+    /// Serves a request about playbooks or trajectories in its directory, and forwards any other.
+    pub(super) fn forward_or_go_home<'a>(
         &'a self,
         caller: &'a Caller,
         request: AnyRequest,
     ) -> Answering<'a> {
-        macro_rules! special {
-            ($($type:ty => $method:ident,)*) => {$(
-                if request.operation() == TypeId::of::<$type>() {
-                    let answer = self.$method(caller, request.into_inner::<$type>());
-                    return Box::pin(answer.map(|answer| answer.map(AnyAnswer::new)));
-                }
-            )*};
-        }
-        special! {
-            Forget => forget_memory,
-            ConsolidateMemories => consolidate,
-            GetMemoryGraph => memory_graph,
-            LocateMemory => locate_memory,
-            RegisterMemories => register_memories,
-            UnregisterMemories => unregister_memories,
-            ListMemoryDirectories => memory_directories,
-            ListSkills => list_skills,
-            GetSkill => skill,
-            LocateSkillFile => skill_file,
-            InstallSkill => install_skill,
-            ImportSkills => import_skills,
-            ExportSkill => export_skill,
+        if request.row.group != GetPlaybook::ROW.group {
+            return Box::pin(self.forward(caller, request));
         }
         let playbooks = [
             UpdatePlaybook::ROW.name,
             GetPlaybook::ROW.name,
             ListPlaybooks::ROW.name,
         ];
-        let name = match request.row {
-            row if playbooks.contains(&row.name) => "playbooks",
-            row if row.group == GetPlaybook::ROW.group => "trajectories",
-            _ => return Box::pin(self.forward(caller, request)),
+        let name = match playbooks.contains(&request.row.name) {
+            true => "playbooks",
+            false => "trajectories",
         };
         Box::pin(self.in_directory(caller, request, caller.context.principal.at_home(name)))
     }
