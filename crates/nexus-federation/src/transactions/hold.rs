@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_fs::HeldState;
+use nexus_fs::across_zones::MAY_RESTART;
 use nexus_kernel::{Error, Result, Revision};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockWriteGuard, watch};
@@ -91,4 +92,5 @@ pub(super) fn too_slow() -> Error {
     Error::unavailable(
         "the zones could not be paused at one moment, because one of them was slow or has moved; try again",
     )
+    .with(MAY_RESTART, true)
 }

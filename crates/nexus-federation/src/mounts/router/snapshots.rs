@@ -22,7 +22,7 @@ use crate::transport::messages::PartChange;
 /// The start of a cursor. The rest is the last name, so the cursor is valid in every zone.
 const CURSOR: &str = "g:";
 const PAGE_DEFAULT: usize = 1_000;
-/// How often a snapshot is tried while the zones below its directory change.
+/// How often a snapshot is tried while the zones below its directory change or are slow.
 const ATTEMPTS_MAX: u32 = 4;
 
 fn is_absent(error: &Error) -> bool {
