@@ -24,13 +24,13 @@ fn a_backup_has_each_file_once_while_files_move_and_zones_come_and_go() {
         node.http().write(&format!("/a/{order}"), "text").ok();
     }
     thread::scope(|scope| {
-        scope.spawn(|| cli.ok(["backup", folder.name()]));
+        scope.spawn(|| cli.ok_patiently(["backup", folder.name()]));
         scope.spawn(|| {
-            cli.ok("--zone z zones split /hr".split(' '));
-            cli.ok("zones destroy idle9 --confirm idle9".split(' '));
+            cli.ok_patiently("--zone z zones split /hr".split(' '));
+            cli.ok_patiently("zones destroy idle9 --confirm idle9".split(' '));
         });
         for order in &orders {
-            cli.ok(["mv", &format!("/a/{order}"), &format!("/z/{order}")]);
+            cli.ok_patiently(["mv", &format!("/a/{order}"), &format!("/z/{order}")]);
         }
     });
 

@@ -80,10 +80,13 @@ fn relayed_changes_follow_the_rules_above(cluster: &Cluster) {
     patiently(&admin, "unshare /co --with ann");
     patiently(&admin, "restrict /co");
     patiently(&admin, "share /co --with ann --as viewer");
-    let refused = relayed(cluster, ann, "/co/eng/web/refused", b"text").1;
-    assert_eq!(refused.status, 403);
-    let trail = ask(&cluster.http(0), "GET", "/api/v2/refusals", b"").text();
-    assert!(trail.contains("/refused"), "{trail}");
+    // The trail is a file of the leader, so an election can hide a refusal.
+    Polling::by_process().until("the leader has a relayed refusal", || {
+        let refused = relayed(cluster, ann, "/co/eng/web/refused", b"text").1;
+        assert_eq!(refused.status, 403);
+        let trail = ask(&cluster.http(0), "GET", "/api/v2/refusals", b"").text();
+        trail.contains("/refused")
+    });
 
     patiently(&admin, "share /co --with ann --as editor");
     patiently(&admin, "quota set /co --bytes 4500000");

@@ -1,8 +1,8 @@
 //! Tests what outlasts a split, a split that is killed, and the reuse of a zone's name.
 
-use std::time::{Duration, Instant};
+use std::process::Stdio;
 
-use nexus_tests::{Home, Node, Polling, Process};
+use nexus_tests::{Home, Node, Polling};
 
 use crate::sharing::{key, ok, refused};
 
@@ -33,38 +33,38 @@ fn idempotency_keys_and_versions_survive_and_a_lease_refuses_the_split() {
     assert_eq!(ok(&node.cli(), "cat /a/b/ledger"), "012");
 }
 
-/// Kills a node while three splits wait for locks. They give up after 4.5 seconds, so this returns
-/// `None` if the machine was too slow.
-fn kill_during_splits() -> Option<Home> {
-    let home = Home::new();
+/// Kills a node while a split waits for a lock. Returns `false` if the split had already given up, and
+/// removed its zone.
+fn kill_during_split(home: &Home, name: &str) -> bool {
     let node = home.start();
     let (admin, http) = (node.cli(), node.http());
-    let names = ["left", "used", "other"];
-    for name in names {
-        ok(&admin, &format!("write -p /{name}/f {name}"));
-        ok(&admin, &format!("locks acquire /{name}/f --ttl 1h"));
-    }
-    let mut none_waited = Instant::now();
-    let is_late = |since: Instant| since.elapsed() > Duration::from_secs(4);
-    let _splits = names
-        .map(|name| Process::start(&mut admin.command(["zones", "split", &format!("/{name}")])));
-    Polling::by_request().until("the files are copied", || {
-        let asked = Instant::now();
-        let copied =
-            names.map(|name| http.get(&format!("/zone:{name}/api/v2/files/f")).status == 200);
-        if copied == [false; 3] && !is_late(none_waited) {
-            none_waited = asked;
-        }
-        copied == [true; 3] || is_late(none_waited)
+    let mut split = admin.command(["zones", "split", &format!("/{name}")]);
+    let mut split = split.stderr(Stdio::null()).spawn().unwrap();
+    Polling::by_request().until("the file is copied", || {
+        http.get(&format!("/zone:{name}/api/v2/files/f")).status == 200
+            || split.try_wait().unwrap().is_some()
     });
     node.kill();
-    (!is_late(none_waited)).then_some(home)
+    split.kill().unwrap();
+    split.wait().unwrap();
+    let node = home.start();
+    let top = node.http().get(&format!("/zone:{name}/api/v2/stat?path=/"));
+    node.kill();
+    top.status == 200
 }
 
 #[test]
 fn a_killed_split_runs_again_but_destroys_no_other_zone() {
-    let home = (0..10).find_map(|_| kill_during_splits());
-    let home = home.expect("three splits wait for their locks at the same time");
+    let (home, names) = (Home::new(), ["left", "used", "other"]);
+    let node = home.start();
+    for name in names {
+        ok(&node.cli(), &format!("write -p /{name}/f {name}"));
+        ok(&node.cli(), &format!("locks acquire /{name}/f --ttl 1h"));
+    }
+    assert!(node.stop().success());
+    for name in names {
+        assert!((0..10).any(|_| kill_during_split(&home, name)), "{name}");
+    }
     let node = home.start();
     let admin = node.cli();
     ok(&admin, "write /zone:used/mine kept");

@@ -40,7 +40,7 @@ fn attempt(cli: &Cli, line: &str) -> Tried<String> {
     let line = line
         .replace("TOP", "/team/top")
         .replace("FILE", "/team/top/in/a");
-    let output = cli.run(line.split(' '));
+    let output = cli.run_patiently(line.split(' '));
     let said = String::from_utf8_lossy(&output.stderr);
     match output.status.success() && !said.contains("not included") {
         true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
@@ -73,7 +73,8 @@ impl Place<'_> {
 
     fn column(&self) -> Vec<Tried> {
         let cell = |(_, feature): (&str, Feature)| {
-            ok(self.admin, "write -p /team/top/in/a good");
+            self.admin
+                .ok_patiently("write -p /team/top/in/a good".split(' '));
             feature(self)
         };
         FEATURES.map(cell).into()
@@ -149,7 +150,7 @@ fn webhooks(it: &Place<'_>) -> Tried {
 fn workflows(it: &Place<'_>) -> Tried {
     let path = "/team/top/.nexus/workflows/index.yaml";
     let text = "on: { files: { paths: 'in/*.md' } }\nsteps: [{ write: { path: in/index, content: done } }]";
-    it.admin.ok(["write", "-p", path, text]);
+    it.admin.ok_patiently(["write", "-p", path, text]);
     it.run(&format!("workflows enable {path}"))?;
     it.run("write TOP/in/new.md x")?;
     Polling::by_process().until("the workflow has run", || {
@@ -207,8 +208,8 @@ fn on_one_node(prepare: impl FnOnce(&Cli)) -> Vec<Tried> {
 }
 
 fn split(admin: &Cli) {
-    ok(admin, "mkdir -p /team/top/in");
-    ok(admin, "zones split /team/top/in");
+    admin.ok_patiently(["mkdir", "-p", "/team/top/in"]);
+    admin.ok_patiently(["zones", "split", "/team/top/in"]);
 }
 
 fn mount(admin: &Cli) {
