@@ -4,6 +4,8 @@ use std::collections::{HashMap, HashSet};
 
 use diffy::{ConflictStyle, IncompleteHunkStyle, MergeOptions};
 
+use crate::breaks_structure;
+
 /// The length of git's conflict markers.
 const MARKER_LENGTH: usize = 7;
 
@@ -30,6 +32,43 @@ pub enum Merged {
 #[must_use]
 pub fn merge_lines(texts: [&str; 3], steps_max: u64) -> Option<Merged> {
     merge_with_markers(texts, steps_max, MARKER_LENGTH)
+}
+
+/// Works like [`merge_lines`] on the file at `path`. If a clean merge would
+/// [break its structure](breaks_structure), all lines from the first change to the last are one conflict.
+#[must_use]
+pub fn merge_file(path: &str, texts: [&str; 3], steps_max: u64) -> Option<Merged> {
+    Some(match merge_lines(texts, steps_max)? {
+        Merged::Clean(text) if breaks_structure(path, [texts[1], texts[2]], &text) => {
+            Merged::Marked(as_one_conflict(texts))
+        }
+        merged => merged,
+    })
+}
+
+fn as_one_conflict(texts: [&str; 3]) -> String {
+    let [base, ours, theirs] = texts.map(|text| Vec::from_iter(text.split_inclusive('\n')));
+    let shortest = base.len().min(ours.len()).min(theirs.len());
+    let start = (0..shortest)
+        .take_while(|at| base[*at] == ours[*at] && base[*at] == theirs[*at])
+        .count();
+    let end = (1..=shortest - start)
+        .map(|back| [&base, &ours, &theirs].map(|lines| lines[lines.len() - back]))
+        .take_while(|[base, ours, theirs]| base == ours && base == theirs)
+        .count();
+    let mut text = base[..start].concat();
+    for (marker, lines) in [
+        ("<<<<<<< ours\n", &ours),
+        ("||||||| original\n", &base),
+        ("=======\n", &theirs),
+    ] {
+        text += marker;
+        text.extend(lines[start..lines.len() - end].iter().copied());
+        if !text.ends_with('\n') {
+            text.push('\n');
+        }
+    }
+    text + ">>>>>>> theirs\n" + &base[base.len() - end..].concat()
 }
 
 /// Returns a length of conflict markers that cannot be mistaken for a line of the texts, such as the

@@ -161,3 +161,12 @@ fn a_run_of_format_3_can_be_kept() {
         same "$(python3 -c 'import sqlite3; print(*sqlite3.connect("db").execute("select x from t"))')" "(42,)""#
     ));
 }
+
+#[test]
+fn a_key_that_the_run_and_the_user_both_add_is_a_conflict() {
+    Desk::with(PROJECT).sh(r#"printf 'a: 1\nb: 2\n' > c.yaml
+        nexus run exec r -- sed -i '1i limit: 5' c.yaml
+        echo 'limit: 60' >> c.yaml
+        refused "c.yaml: the same or neighbouring lines, or related keys" nexus run keep r
+        same "$(grep limit c.yaml)" "limit: 60""#);
+}

@@ -114,10 +114,10 @@ impl Session {
                  is not text or is larger than 4 MiB; read it again",
             ));
         };
-        match merge_texts(before, ours, theirs).await? {
+        match merge_texts(path, [before, ours, theirs]).await? {
             Some(Merged::Clean(text)) => Ok((text.into(), current)),
             _ => Err(refused(
-                "the same lines were changed by someone else after the file was read; \
+                "the same lines or keys were changed by someone else after the file was read; \
                  read it again and reapply your changes",
             )),
         }

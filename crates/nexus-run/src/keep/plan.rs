@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::Result;
-use nexus_text::{LINE_STEPS_MAX, Merged, merge_lines};
+use nexus_text::{LINE_STEPS_MAX, Merged, merge_file};
 
 use super::file_groups::{group_of, unfit, whole_state};
 use crate::failure::Context;
@@ -20,7 +20,8 @@ use crate::stage::Change;
 
 const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
 const WRITTEN: &str = "it belongs to a database that was also written outside the run";
-const SAME_LINES: &str = "the same or neighbouring lines were also changed outside the run";
+const SAME_LINES: &str =
+    "the same or neighbouring lines, or related keys, were also changed outside the run";
 pub(super) const STALE: &str =
     "it was changed outside the run, and the run replaced it without reading that change";
 const CAME: &str = "something else with this name was created outside the run";
@@ -349,14 +350,17 @@ fn merge(
     }
     // Nobody would resolve markers in these files, and their programs could not read them.
     let may_mark = policy.markers && !policy.is_noise(path) && git::directory_of(path).is_none();
-    Ok(match merge_lines([&base, &ours, &theirs], LINE_STEPS_MAX) {
-        Some(Merged::Clean(text)) => {
-            Decision::Merge(with(Body::Staged(contents.create_with(&text)?)))
-        }
-        Some(Merged::Marked(text)) if may_mark => {
-            Decision::Mark(with(Body::Staged(contents.create_with(&text)?)))
-        }
-        Some(Merged::Marked(_)) => Decision::Conflict(SAME_LINES),
-        None => Decision::Conflict(CHANGED),
-    })
+    let name = path.to_string_lossy();
+    Ok(
+        match merge_file(&name, [&base, &ours, &theirs], LINE_STEPS_MAX) {
+            Some(Merged::Clean(text)) => {
+                Decision::Merge(with(Body::Staged(contents.create_with(&text)?)))
+            }
+            Some(Merged::Marked(text)) if may_mark => {
+                Decision::Mark(with(Body::Staged(contents.create_with(&text)?)))
+            }
+            Some(Merged::Marked(_)) => Decision::Conflict(SAME_LINES),
+            None => Decision::Conflict(CHANGED),
+        },
+    )
 }

@@ -213,3 +213,15 @@ async fn tags_of_what_both_have_made_are_brought_together() {
     let tags = files.tags("/t/n", At::Latest).await.unwrap();
     assert_eq!(tags, ["ours", "theirs"]);
 }
+
+#[tokio::test]
+async fn a_key_that_both_sides_add_is_a_conflict() {
+    let (_zone, files) = fresh().await;
+    put(&files, "/t/a.toml", "a = 1\nb = 2\n").await;
+    fork(&files, "/t", "/f").await;
+    put(&files, "/t/a.toml", "limit = 5\na = 1\nb = 2\n").await;
+    put(&files, "/f/a.toml", "a = 1\nb = 2\nlimit = 60\n").await;
+    let report = merge(&files, MergeStrategy::Report).await;
+    assert!(!report.applied);
+    assert_eq!(report.conflicts[0].kind, MergeConflictKind::Content);
+}

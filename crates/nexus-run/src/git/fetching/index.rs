@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use nexus_kernel::{Error, Result};
-use nexus_text::{LINE_STEPS_MAX, Merged, as_text, merge_lines};
+use nexus_text::{LINE_STEPS_MAX, Merged, as_text, merge_file};
 
 use super::Sides;
 use crate::git::layout::StateFiles;
@@ -94,8 +94,9 @@ fn merge_entries(git: &Git, path: &[u8], entries: [Option<&[u8]>; 3]) -> Result<
     let text =
         |(_, object)| Ok::<_, Error>(as_text(&git.bytes(&["cat-file", "blob", object], b"")?));
     let texts = text(base)?.zip(text(real)?).zip(text(own)?);
-    let merged =
-        texts.and_then(|((base, real), own)| merge_lines([&base, &real, &own], LINE_STEPS_MAX));
+    let name = String::from_utf8_lossy(path);
+    let merged = texts
+        .and_then(|((base, real), own)| merge_file(&name, [&base, &real, &own], LINE_STEPS_MAX));
     let Some(Merged::Clean(merged)) = merged else {
         return Ok(None);
     };

@@ -15,10 +15,10 @@ use crate::content::Stored;
 use crate::records::InodeRecord;
 use crate::types::FileKind;
 
-/// A cache of merged texts, keyed by the etags of their three inputs, so that a retry after a lost
-/// race does not merge them again. `None` records a conflict.
+/// A cache of merged texts, keyed by their paths and the etags of their three inputs, so that a retry
+/// after a lost race does not merge them again. `None` records a conflict.
 #[derive(Default)]
-pub(super) struct Texts(HashMap<[Bytes; 3], Option<Text>>);
+pub(super) struct Texts(HashMap<(String, [Bytes; 3]), Option<Text>>);
 
 #[derive(Clone)]
 struct Text {
@@ -63,7 +63,9 @@ impl Planner<'_, '_> {
         ours: &TargetEntry,
     ) -> Result<()> {
         let resolution = self.resolutions.get(&ours.path).copied();
-        let text = self.merged_text(before, theirs, &ours.record).await?;
+        let text = self
+            .merged_text(&ours.path, before, theirs, &ours.record)
+            .await?;
         let Some(text) = text.filter(|text| !text.is_marked || resolution.is_none()) else {
             if let Some(given) = resolution.and_then(|one| one.content.clone()) {
                 self.plan.mark(ours.path.clone());
@@ -101,6 +103,7 @@ impl Planner<'_, '_> {
     /// markers.
     async fn merged_text(
         &mut self,
+        path: &str,
         before: Option<&InodeRecord>,
         theirs: &InodeRecord,
         ours: &InodeRecord,
@@ -111,10 +114,11 @@ impl Planner<'_, '_> {
             theirs.etag.clone(),
             ours.etag.clone(),
         ];
-        if let Some(known) = self.texts.0.get(&versions) {
+        let key = (path.to_owned(), versions);
+        if let Some(known) = self.texts.0.get(&key) {
             return Ok(known.clone());
         }
-        let merged = self.merge_texts(before, theirs, ours).await?;
+        let merged = self.merge_texts(path, before, theirs, ours).await?;
         let text = match merged {
             Some(Merged::Clean(text)) => Some((text, false)),
             Some(Merged::Marked(text)) if self.strategy == MergeStrategy::Markers => {
@@ -129,7 +133,7 @@ impl Planner<'_, '_> {
             }),
             None => None,
         };
-        self.texts.0.insert(versions, text.clone());
+        self.texts.0.insert(key, text.clone());
         Ok(text)
     }
 
@@ -147,6 +151,7 @@ impl Planner<'_, '_> {
     /// or if they differ too much.
     async fn merge_texts(
         &self,
+        path: &str,
         before: Option<&InodeRecord>,
         theirs: &InodeRecord,
         ours: &InodeRecord,
@@ -157,7 +162,7 @@ impl Planner<'_, '_> {
         };
         let (theirs, ours) = (self.text(theirs).await?, self.text(ours).await?);
         match (base, ours, theirs) {
-            (Some(base), Some(ours), Some(theirs)) => merge(base, ours, theirs).await,
+            (Some(base), Some(ours), Some(theirs)) => merge(path, [base, ours, theirs]).await,
             _ => Ok(None),
         }
     }
