@@ -14,11 +14,13 @@ mod comparing;
 mod merging;
 mod moving;
 mod offering;
+mod replaying;
 mod scanning;
 
 pub(crate) use applying::Want;
 pub(crate) use comparing::Comparison;
 pub(crate) use offering::Cursor;
+pub(crate) use replaying::Extent;
 
 /// A commit ends at about this estimated size, which is 256 ordinary paths.
 const BATCH_BYTES: usize = 256 * ROW_BYTES;
@@ -33,8 +35,8 @@ pub(crate) struct Engine {
     pub state: State,
     /// What the latest page of a comparison knew beyond this site. Applying any of it raises the horizon.
     compared: Vector,
-    /// The last rows of the files that were recently removed here.
-    removed: Vec<Row>,
+    /// The files that recently lost their names here.
+    removed: Vec<moving::Removed>,
     /// Whether the stored state may differ, because a commit was interrupted.
     is_stale: bool,
 }
@@ -135,6 +137,7 @@ impl Engine {
             context,
             by: Author::default(),
             barriers,
+            moved_from: None,
         })
     }
 

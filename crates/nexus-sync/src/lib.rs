@@ -5,13 +5,14 @@
 //!
 //! | modules | purpose |
 //! | --- | --- |
-//! | `vector`, `records`, `messages` | What is stored and sent |
+//! | `vector`, `appends`, `records`, `messages` | What is stored and sent |
 //! | `rules` | Which versions of a path survive, and which of them wins |
 //! | `engine`, `store` | The algorithm, without tasks or a network, and the interface to its storage |
 //! | `zone` | That storage on a real zone |
 //! | `service` | The tasks, the transfer of contents, the status and the conflicts |
 #![deny(missing_docs)]
 
+mod appends;
 mod engine;
 mod messages;
 mod records;

@@ -130,6 +130,9 @@ impl Update {
     /// Checks an update from `site`, and puts that name on the site's own changes.
     pub(crate) fn accept_from(&mut self, site: &str) -> Result<()> {
         check_path(&self.path)?;
+        if let Some(from) = &self.moved_from {
+            check_path(from)?;
+        }
         let session = self.by.session.as_deref().unwrap_or_default();
         let is_valid = self.heads.len() <= HEADS_MAX
             && self.heads.iter().all(is_well_formed)
@@ -139,6 +142,9 @@ impl Update {
             })
             && (self.path != "/"
                 || !self.heads.is_empty() && self.heads.iter().all(Version::is_directory))
+            && self.moved_from.as_ref().is_none_or(|from| {
+                !path::is_within(from, &self.path) && !path::is_within(&self.path, from)
+            })
             && (self.by.actor.is_empty() || check_actor(&self.by.actor).is_ok())
             && session.len() <= SESSION_BYTES_MAX
             && !session.contains('\0');

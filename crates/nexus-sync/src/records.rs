@@ -8,6 +8,7 @@ use nexus_tree::path;
 use nexus_tree::records::kind_code;
 use prost::Message;
 
+use crate::appends::Appends;
 use crate::vector::{Dot, Lineage, Vector};
 
 pub(crate) const FILE: u32 = kind_code(FileKind::File);
@@ -105,7 +106,7 @@ pub(crate) struct Version {
     /// Whether this is a directory that exists only for the sake of its entries.
     #[prost(bool, tag = "12")]
     pub is_revived: bool,
-    /// Absent if this site never had the content.
+    /// Absent if this site never had the content, or has already replaced it.
     #[prost(message, optional, tag = "13")]
     pub location: Option<Location>,
     /// Identifies the entry across changes and moves. Entries that sites created separately, and that have
@@ -118,6 +119,12 @@ pub(crate) struct Version {
     /// The identities of the files that were renamed over this one, and whose content it still has.
     #[prost(fixed64, repeated, tag = "16")]
     pub renamed_from: Vec<u64>,
+    /// Present if the latest changes of the content were appends.
+    #[prost(message, optional, tag = "17")]
+    pub appends: Option<Appends>,
+    /// The identities of the file that had moved away when this one took its name.
+    #[prost(fixed64, repeated, tag = "18")]
+    pub displaced: Vec<u64>,
 }
 
 /// What a site knows about a path. A deleted path normally has no row.
@@ -180,6 +187,9 @@ pub(crate) struct Update {
     pub by: Author,
     #[prost(message, repeated, tag = "6")]
     pub barriers: Vec<Barrier>,
+    /// In the first update of a rename, the old path. The last update removes that path.
+    #[prost(string, optional, tag = "7")]
+    pub moved_from: Option<String>,
 }
 
 /// A content that was in the tree, as a possible base of a merge.
@@ -194,6 +204,9 @@ pub(crate) struct Base {
     pub etag: Bytes,
     #[prost(uint64, tag = "4")]
     pub size: u64,
+    /// Present if a replayed rename brought the content, which was then not at its path.
+    #[prost(message, optional, tag = "5")]
+    pub aside: Option<Location>,
 }
 
 /// An entry of the log, which has a site's own and received updates in the order of their commits.
@@ -237,6 +250,21 @@ pub(crate) struct State {
     pub trimmed: u64,
     #[prost(uint64, tag = "7")]
     pub logged: u64,
+    /// Present from the commit that replays a rename until the rows describe the renamed tree.
+    #[prost(message, optional, tag = "8")]
+    pub renaming: Option<Rename>,
+}
+
+/// A rename of another site that this site replays.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Rename {
+    #[prost(string, tag = "1")]
+    pub from: String,
+    #[prost(string, tag = "2")]
+    pub to: String,
+    /// The local revision of the rename. That commit itself stores it as 0.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
 }
 
 /// Names a content at one site.

@@ -74,6 +74,15 @@ impl Version {
             .any(|it| other.identities.contains(it))
     }
 
+    /// Returns whether `other` is a late change of the file that gave up its name to this one.
+    pub(crate) fn displaces(&self, other: &Self) -> bool {
+        self.displaced != other.displaced
+            && self
+                .displaced
+                .iter()
+                .any(|it| other.identities.contains(it))
+    }
+
     /// A directory beats a file, a later content an earlier one, and a merged text its inputs.
     fn rank(&self) -> impl Ord + use<> {
         (
@@ -320,6 +329,7 @@ impl Row {
             lineage: self.lineage(),
             etag: winner.value.etag.clone(),
             size: winner.value.size,
+            aside: winner.location.filter(|it| it.inode != 0),
         })
     }
 
@@ -365,6 +375,10 @@ impl Row {
             .filter(|it| it.value.etag != seen.value.etag);
         let mut heads: Vec<Version> = losers.take(LOSERS_MAX).cloned().collect();
         heads.reverse();
+        let inherited = self
+            .winner()
+            .map(|it| (it.former.clone(), it.displaced.clone()));
+        let (former, displaced) = inherited.unwrap_or_default();
         let mut version = Version {
             dot,
             written: dot,
@@ -375,10 +389,8 @@ impl Row {
                 .fold(time, i64::max),
             author: seen.author,
             identities: self.identities(dot, seen.value.kind == DIRECTORY),
-            former: self
-                .winner()
-                .map(|it| it.former.clone())
-                .unwrap_or_default(),
+            former,
+            displaced,
             value: seen.value,
             revoked: self.revoked(),
             kept: heads.iter().map(|it| it.dot).collect(),
@@ -414,11 +426,12 @@ impl Row {
             version
                 .lineage
                 .push(self.winner().map(|it| it.dot).unwrap_or_default(), dot);
-            // A change of attributes must not outrank a concurrent edit.
-            if let Some(same) = self
+            let same = self
                 .winner()
-                .filter(|it| it.value.etag == version.value.etag && it.inputs.is_empty())
-            {
+                .filter(|it| it.value.etag == version.value.etag);
+            version.appends = same.and_then(|it| it.appends.clone());
+            // A change of attributes must not outrank a concurrent edit.
+            if let Some(same) = same.filter(|it| it.inputs.is_empty()) {
                 (version.written, version.clock) = (same.written, same.clock);
                 (version.author, version.site) = (same.author.clone(), same.site.clone());
                 version.renamed_from.clone_from(&same.renamed_from);

@@ -1,6 +1,6 @@
 //! [`ZoneSync`], which runs the engine of one zone while that zone is in eventual mode.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -28,6 +28,7 @@ mod conflicts;
 mod fetching;
 mod pulling;
 mod receiving;
+mod revoking;
 mod status;
 mod tasks;
 
@@ -78,6 +79,10 @@ struct Other {
     cursor: Cursor,
     /// The cursor of the pages that it requests before it has acknowledged the earlier ones.
     ahead: Cursor,
+    /// This site's vector when it could last not apply updates, and how far their revocations have been applied.
+    searched: (Vector, Vector),
+    /// The paths whose roles those revocations have changed.
+    narrowed: BTreeSet<String>,
     damage: Option<Damage>,
     unreadable: fetching::Unreadable,
     /// Why the last pull from it failed.

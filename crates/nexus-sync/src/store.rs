@@ -1,6 +1,6 @@
 //! The storage under the engine. A zone implements it, and so does the disk of the simulation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -50,6 +50,10 @@ pub(crate) struct LocalCommit {
     pub touched: Vec<Touched>,
     /// The old path of each rename, by its new path.
     pub moves: BTreeMap<String, String>,
+    /// The new paths of the renames that no other change of the commit touches. Other sites replay them.
+    pub plain_moves: BTreeSet<String>,
+    /// Whether the commit replayed another site's rename.
+    pub is_replayed: bool,
 }
 
 /// A change of the tree.
@@ -81,7 +85,7 @@ pub(crate) struct Batch {
     /// Whether the entries up to `state.trimmed` are to be removed.
     pub trims: bool,
     /// Present if updates of other sites are applied. The commit then requires that no local commit
-    /// follows `state.scanned`.
+    /// follows `state.scanned`, and it makes the rename in `state.renaming`.
     pub by: Option<Author>,
     pub effects: Vec<Effect>,
     pub has_conflict: bool,
@@ -117,6 +121,12 @@ pub(crate) trait Store: Send + Sync {
 
     /// Reads a staged or stored content, if this site has an intact copy.
     async fn read(&self, source: &Source) -> Result<Option<Bytes>>;
+
+    /// Returns whether this site still has a content.
+    async fn has(&self, source: &Source) -> Result<bool>;
+
+    /// Returns whether a stored content begins with an earlier one.
+    async fn extends(&self, source: &Source, earlier: &Value) -> Result<bool>;
 
     /// Makes a content available to the next commit, and returns its etag.
     fn stage(&self, content: Bytes) -> Bytes;

@@ -6,6 +6,7 @@ mod damage;
 mod disk;
 mod mutations;
 mod renames;
+mod saves;
 mod schedules;
 mod sites;
 

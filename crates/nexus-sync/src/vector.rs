@@ -126,6 +126,11 @@ impl Lineage {
         }
     }
 
+    /// Returns whether both contents have a known history, and those share no version.
+    pub(crate) fn is_apart_from(&self, other: &Self) -> bool {
+        !self.runs.is_empty() && !other.runs.is_empty() && self.common(other).is_empty()
+    }
+
     /// Returns the newest common version of each run that both lineages have.
     pub(crate) fn common(&self, other: &Self) -> Vec<Dot> {
         let shared = |run: &Run| {

@@ -15,7 +15,7 @@ use nexus_tree::view::View;
 use nexus_tree::{keys, path};
 use parking_lot::Mutex;
 
-use crate::records::{Entry, Location, Row, Source, State, key_of};
+use crate::records::{Entry, Location, Row, Source, State, Value, key_of};
 use crate::store::{Batch, LocalCommit, Observed, Pause, Store, Touched};
 
 mod committing;
@@ -121,8 +121,13 @@ impl Store for ZoneStore {
         if row.is_some() {
             self.withdraw_pending_grants().await?;
         }
-        *self.state_revision.lock() = row.as_ref().map(|row| row.revision);
-        decode(row.map(|row| row.bytes).unwrap_or_default())
+        let revision = row.as_ref().map(|row| row.revision);
+        *self.state_revision.lock() = revision;
+        let mut state: State = decode(row.map(|row| row.bytes).unwrap_or_default())?;
+        if let Some(rename) = state.renaming.as_mut().filter(|it| it.revision == 0) {
+            rename.revision = revision.map_or(0, |it| it.0);
+        }
+        Ok(state)
     }
 
     async fn row(&self, path: &str) -> Result<Arc<Row>> {
@@ -185,6 +190,19 @@ impl Store for ZoneStore {
 
     async fn read(&self, source: &Source) -> Result<Option<Bytes>> {
         if_intact(self.bytes_of(source).await).map(Option::flatten)
+    }
+
+    async fn has(&self, source: &Source) -> Result<bool> {
+        Ok(self.find(source).await?.is_some())
+    }
+
+    async fn extends(&self, source: &Source, earlier: &Value) -> Result<bool> {
+        let Some(record) = self.find(source).await? else {
+            return Ok(false);
+        };
+        let store = &self.tree.content;
+        let start = if_intact(store.bytes(&record, 0..earlier.size).await)?;
+        Ok(start.is_some_and(|it| earlier.etag == Etag::of(store.algorithm(), &it).to_bytes()[..]))
     }
 
     fn stage(&self, content: Bytes) -> Bytes {

@@ -176,6 +176,8 @@ pub struct Tx<'a> {
     pub entries_changed: Option<Timestamp>,
     /// Whether the transaction may be committed on a full disk.
     makes_room: bool,
+    /// Whether the transaction may exceed the quotas of the directories below the root.
+    exceeds_quotas: bool,
     /// The name of the overall operation, and the revisions that it refers to.
     operation: Option<(&'static str, Vec<u64>)>,
     partly: bool,
@@ -236,6 +238,7 @@ impl<'a> Tx<'a> {
             reserved_ino: None,
             entries_changed: None,
             makes_room: false,
+            exceeds_quotas: false,
             operation: None,
             partly: false,
             ignores_pause: false,

@@ -2,7 +2,9 @@
 
 use nexus_kernel::Result;
 use nexus_macros::declare_send;
+use nexus_tree::path::is_within;
 
+use super::replaying::rebased;
 use super::{Engine, busy};
 use crate::messages::refused;
 use crate::records::{Location, Role, Row, Source, Update, Version, ancestors};
@@ -18,25 +20,44 @@ pub(crate) struct Want {
     pub local: Option<Source>,
 }
 
+impl Want {
+    pub(crate) fn is_here(&self) -> bool {
+        self.local
+            .as_ref()
+            .is_some_and(|it| it.etag == self.remote.etag)
+    }
+}
+
 #[declare_send]
 impl Engine {
     pub(crate) async fn wanted(&self, updates: &[Update]) -> Result<Vec<Want>> {
         let (mut wants, vector) = (Vec::new(), &self.state.vector);
+        let mut rename = None;
         for update in updates {
+            let begun = update.moved_from.as_ref().map(|from| (&update.path, from));
+            rename = begun.or(rename.filter(|(to, _): &(&String, _)| is_within(&update.path, to)));
             for head in &update.heads {
-                if head.is_directory() || head.location.is_none() || vector.covers(head.dot) {
+                if head.is_directory() || vector.covers(head.dot) {
                     continue;
                 }
                 let row = self.store.row(&update.path).await?;
                 if !row.has_seen(vector, head.dot) {
-                    let same = row.heads.iter().find(|it| it.value.etag == head.value.etag);
-                    let local = same
-                        .or(row.winner())
-                        .map(|it| it.source(&row.path, self.state.scanned));
-                    wants.push(Want {
-                        remote: head.source(&row.path, 0),
-                        local,
+                    let mut rows = vec![row];
+                    if let Some((to, from)) = rename {
+                        rows.push(self.store.row(&rebased(&update.path, to, from)).await?);
+                    }
+                    let same = rows.iter().find_map(|row| {
+                        let mut heads = row.heads.iter();
+                        Some((heads.find(|it| it.value.etag == head.value.etag)?, row))
                     });
+                    let local = same
+                        .or_else(|| rows.iter().find_map(|row| Some((row.winner()?, row))))
+                        .map(|(it, row)| it.source(&row.path, self.state.scanned));
+                    let want = Want {
+                        remote: head.source(&update.path, 0),
+                        local,
+                    };
+                    wants.extend((head.location.is_some() || want.is_here()).then_some(want));
                 }
             }
         }
@@ -46,6 +67,7 @@ impl Engine {
     /// Applies as many updates as fit in one commit, and returns their number. If a local commit gets in
     /// between, the next attempt pauses local commits, so a busy site still receives changes.
     pub(crate) async fn apply(&mut self, updates: &[Update]) -> Result<usize> {
+        let mut may_replay = true;
         for attempt in 0..ATTEMPTS_MAX {
             self.scan().await?;
             let mut pause = None;
@@ -54,6 +76,13 @@ impl Engine {
                 self.scan().await?;
             }
             let mut batch = self.begin().await?;
+            if may_replay && let Some(count) = self.replayable(&mut batch, updates).await? {
+                match self.replay(batch, &updates[..count], pause).await? {
+                    Some(true) => return Ok(count),
+                    outcome => may_replay = outcome.is_none(),
+                }
+                continue;
+            }
             let count = self.plan(&mut batch, updates, pause.is_some()).await?;
             if count > 0 && (batch.by.is_none() || self.try_commit(batch, pause).await?) {
                 return Ok(count);
@@ -73,6 +102,9 @@ impl Engine {
                     1 if id.origin != self.origin => {}
                     _ => return Err(refused("changes out of order")),
                 }
+            }
+            if done > 0 && update.moved_from.is_some() {
+                return Ok(done);
             }
             let is_changed = batch
                 .rows
@@ -114,7 +146,7 @@ impl Engine {
 
     /// Returns the ancestors that are not directories here, or that lack the barriers which protected
     /// the update at its origin.
-    async fn missing_parents(
+    pub(super) async fn missing_parents(
         &self,
         batch: &mut Batch,
         update: &Update,
@@ -226,15 +258,27 @@ impl Engine {
                 follows,
             });
         }
+        self.log_row(batch, old, row, (received, own), 0).await
+    }
+
+    /// Adds a row to the batch, and logs the received update and the change of this site that led to it.
+    pub(super) async fn log_row(
+        &self,
+        batch: &mut Batch,
+        old: &Row,
+        mut row: Row,
+        (received, own): (Option<&Update>, Option<Dot>),
+        revision: u64,
+    ) -> Result<()> {
         if let Some(mut update) = received.filter(|it| it.id.is_some()).cloned() {
             for head in &mut update.heads {
                 head.location = row.head(head.dot).and_then(|it| it.location);
             }
-            row.newest = self.log(batch, update, old, 0);
+            row.newest = self.log(batch, update, old, revision);
         }
         if own.is_some() {
             let update = self.update_of(batch, &row, own).await?;
-            row.newest = self.log(batch, update, old, 0);
+            row.newest = self.log(batch, update, old, revision);
         }
         batch.put(row);
         Ok(())

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use nexus_kernel::Result;
 use nexus_macros::declare_send;
+use nexus_service_api::check_actor;
 use nexus_tree::path;
 use prost::Message;
 
@@ -68,7 +69,7 @@ impl Engine {
     /// Brings the rows up to the newest revision.
     pub(crate) async fn scan(&mut self) -> Result<()> {
         let newest = self.store.revision().await?;
-        if !self.is_stale && self.state.scanned >= newest {
+        if !self.is_stale && self.state.scanned >= newest && self.state.renaming.is_none() {
             return Ok(());
         }
         match self.scan_log(newest).await {
@@ -80,6 +81,7 @@ impl Engine {
 
     #[nexus_macros::compile_once]
     async fn scan_log(&mut self, newest: u64) -> Result<()> {
+        self.recover_rename().await?;
         let mut batch = self.begin().await?;
         while batch.state.scanned < newest {
             let (commits, until) = self.store.commits(batch.state.scanned, newest).await?;
@@ -97,7 +99,12 @@ impl Engine {
     }
 
     /// Records the changes at and below a path that the operation log does not show.
-    pub(crate) async fn rescan(&mut self, path: &str, revision: u64) -> Result<()> {
+    pub(crate) async fn refresh(&mut self, path: &str) -> Result<()> {
+        self.scan().await?;
+        self.rescan(path, self.state.scanned).await
+    }
+
+    async fn rescan(&mut self, path: &str, revision: u64) -> Result<()> {
         let mut batch = self.begin().await?;
         let (time, touched) = (self.store.now(), vec![Touched::tree(path)]);
         let commit = LocalCommit {
@@ -107,7 +114,7 @@ impl Engine {
             ..LocalCommit::default()
         };
         self.observe(&mut batch, &commit, None).await?;
-        batch.state.scanned = revision;
+        (batch.state.scanned, batch.state.renaming) = (revision, None);
         self.commit(batch).await
     }
 
@@ -148,7 +155,7 @@ impl Engine {
         self.commit(batch).await
     }
 
-    async fn flush(&mut self, batch: &mut Batch) -> Result<()> {
+    pub(super) async fn flush(&mut self, batch: &mut Batch) -> Result<()> {
         self.commit(std::mem::take(batch)).await?;
         *batch = self.begin().await?;
         Ok(())
@@ -157,7 +164,7 @@ impl Engine {
     /// Makes the rows of the touched paths describe the tree. A directory is created before its entries,
     /// and removed after them. The work can be interrupted and repeated.
     #[nexus_macros::compile_once]
-    async fn observe(
+    pub(super) async fn observe(
         &mut self,
         batch: &mut Batch,
         commit: &LocalCommit,
@@ -176,24 +183,24 @@ impl Engine {
             }
             let (path, seen) = match work {
                 Work::Replace(path, seen) => (path, seen),
-                Work::Visit(at) => {
-                    match self.visit(batch, at, commit.revision, &mut pending).await? {
-                        Some(found) => found,
-                        None => continue,
-                    }
-                }
+                Work::Visit(at) => match self.visit(batch, at, commit, &mut pending).await? {
+                    Some(found) => found,
+                    None => continue,
+                },
             };
             let old = self.row(batch, &path).await?;
-            if old.describes(seen.as_ref()) {
-                continue;
+            if commit.is_replayed && seen.is_none() {
+                self.vouch_for(batch, &old, commit).await?;
             }
             match (import, seen) {
+                (_, seen) if old.describes(seen.as_ref()) => {}
                 (Some(dot), Some(seen)) => batch.put(Row {
                     heads: old.written(seen, dot, commit.time),
                     ..Row::empty(&path)
                 }),
                 (_, seen) => self.record(batch, old, seen, commit).await?,
             }
+            self.move_losers(batch, &path, commit).await?;
         }
         Ok(())
     }
@@ -203,7 +210,7 @@ impl Engine {
         &self,
         batch: &mut Batch,
         at: Touched,
-        revision: u64,
+        commit: &LocalCommit,
         pending: &mut Vec<Work>,
     ) -> Result<Option<(String, Option<Observed>)>> {
         if let Some((parent, _)) = path::split(&at.path)
@@ -212,6 +219,10 @@ impl Engine {
             pending.push(Work::Visit(Touched::tree(parent)));
             return Ok(None);
         }
+        // The updates of a rename must be consecutive.
+        let former = commit.plain_move_to(&at.path);
+        pending.extend(former.map(|path| Work::Visit(Touched::tree(path))));
+        let revision = commit.revision;
         let seen = self.store.look(&at, revision).await?;
         let was_directory = self.row(batch, &at.path).await?.is_directory();
         let is_directory = seen.as_ref().is_some_and(|it| it.value.kind == DIRECTORY);
@@ -237,7 +248,7 @@ impl Engine {
     }
 
     /// Returns the entries of a directory that have rows.
-    async fn recorded_in(&self, batch: &Batch, directory: &str) -> Result<Vec<Touched>> {
+    pub(super) async fn recorded_in(&self, batch: &Batch, directory: &str) -> Result<Vec<Touched>> {
         let mut entries: Vec<_> = batch
             .changed_in(directory)
             .iter()
@@ -266,6 +277,12 @@ impl Engine {
         row.context.add(old.context.dots().chain(old.dots()));
         let mut update = self.update_of(batch, &row, Some(dot)).await?;
         update.by = commit.by.clone();
+        if let Some(version) = row.winner().filter(|it| it.dot == dot) {
+            update.moved_from = commit.plain_move_to(&row.path).map(str::to_owned);
+            if commit.is_replayed && check_actor(&version.author).is_ok() {
+                update.by.actor.clone_from(&version.author);
+            }
+        }
         row.newest = self.log(batch, update, old, commit.revision);
         batch.put(row);
         Ok(())

@@ -135,10 +135,7 @@ impl Site {
             return Ok(Some(record));
         }
         // An erasure empties the copies of a file in forks, and logs nothing about them.
-        let mut engine = self.engine.lock().await;
-        engine.scan().await?;
-        let revision = engine.state.scanned;
-        engine.rescan(&source.path, revision).await?;
+        self.engine.lock().await.refresh(&source.path).await?;
         Ok(None)
     }
 }

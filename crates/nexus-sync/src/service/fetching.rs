@@ -92,14 +92,13 @@ impl Remote {
                 ));
             }
             let is_large = is_large(remote.size);
-            let present = match local.filter(|it| is_large || it.etag == remote.etag) {
-                Some(local) => self.store.find(&local).await?,
+            let local = local.filter(|it| is_large || it.etag == remote.etag);
+            let present = match &local {
+                Some(local) => self.store.find(local).await?,
                 None => None,
             };
             let staged = match present {
-                Some(record) if record.etag == remote.etag => {
-                    Some(Staged::Shared(Arc::new(record)))
-                }
+                Some(record) if record.etag == remote.etag => local.map(Staged::Here),
                 _ if contents.staged.contains_key(&remote.etag)
                     || !etags.insert(remote.etag.clone()) =>
                 {

@@ -86,10 +86,18 @@ impl Site {
             page = self.page(&remote, Question::Pull(pull)) => page?,
             () = overdue, if is_idle => return Ok(false),
         };
-        self.catch_up(remote, page, waits).await
+        let caught_up = self.catch_up(&remote, page, waits).await;
+        let revoked = match caught_up {
+            Ok(_) => self.settle_revocations(&remote).await,
+            Err(_) => self.revoke_ahead(&remote).await,
+        };
+        if let Err(error) = revoked {
+            tracing::debug!(%error, "the revocations of another site could not be applied");
+        }
+        caught_up
     }
 
-    async fn catch_up(&self, remote: Remote, page: Response, waits: bool) -> Result<bool> {
+    async fn catch_up(&self, remote: &Remote, page: Response, waits: bool) -> Result<bool> {
         let from = &remote.site;
         let is_familiar = {
             let engine = self.engine.lock().await;
@@ -110,18 +118,18 @@ impl Site {
             }
             _ => {}
         }
-        self.check_damage(&remote, &page.vector).await?;
+        self.check_damage(remote, &page.vector).await?;
         let mut received = self.receiving.lock().await;
         let must_compare = match &page.horizon {
             Some(horizon) => !self.present_vector().await.covers_all(horizon),
-            None => match self.receive(&remote, page.updates, page.has_more).await {
+            None => match self.receive(remote, page.updates, page.has_more).await {
                 Err(error) if error.fact(GONE).is_some() => true,
                 applied => applied.map(|_| false)?,
             },
         };
         if must_compare {
             *received = None;
-            self.compare(&remote, &page.vector).await?;
+            self.compare(remote, &page.vector).await?;
             // What an earlier, failed comparison left unfinished is not worth waiting for.
             let theirs = self.other(from.id, |it| it.vector.clone().unwrap_or_default());
             *received = self

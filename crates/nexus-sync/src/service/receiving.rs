@@ -8,6 +8,7 @@ use nexus_service_api::Context;
 
 use super::Site;
 use super::fetching::{Contents, Remote, is_large};
+use crate::engine::Extent;
 use crate::messages::{FETCH_BYTES_MAX, Question, Response, refused};
 use crate::records::Update;
 use crate::vector::Vector;
@@ -15,14 +16,28 @@ use crate::zone::gone;
 
 /// After this many further pages, the site acknowledges them, and the other sites get their turn.
 const PAGES_AHEAD_MAX: usize = 7;
+/// A rename is replayed if it has at most this many updates, which are two for each entry.
+const RENAME_UPDATES_MAX: usize = 250_000;
+/// The small contents of a segment have at most this many bytes.
+const SEGMENT_BYTES_MAX: u64 = FETCH_BYTES_MAX - WHOLE_BYTES_MAX as u64;
 
 /// The updates that are still to be applied.
 struct Backlog {
-    updates: std::vec::IntoIter<Update>,
-    /// This site's vector, with the updates that have left the backlog.
+    updates: Vec<Update>,
+    /// This site's vector, with the updates that have entered the backlog.
     vector: Vector,
-    /// How many more pages may be requested.
+    /// Whether the other site's log goes on.
+    has_more: bool,
+    /// How many more pages may be requested, other than to complete a rename.
     pages: usize,
+}
+
+impl Backlog {
+    fn extend(&mut self, updates: Vec<Update>, has_more: bool) {
+        self.vector.add(updates.iter().filter_map(|it| it.id));
+        self.has_more = has_more && !updates.is_empty();
+        self.updates.extend(updates);
+    }
 }
 
 /// Updates with their small contents.
@@ -64,10 +79,12 @@ impl Site {
         has_more: bool,
     ) -> Result<Vec<Update>> {
         let mut backlog = Backlog {
-            updates: updates.into_iter(),
+            updates: Vec::new(),
             vector: self.present_vector().await,
-            pages: if has_more { PAGES_AHEAD_MAX } else { 0 },
+            has_more,
+            pages: PAGES_AHEAD_MAX,
         };
+        backlog.extend(updates, has_more);
         let (mut segment, mut skipped) =
             (self.next_segment(remote, &mut backlog).await?, Vec::new());
         while !segment.updates.is_empty() {
@@ -85,11 +102,10 @@ impl Site {
 
     #[nexus_macros::compile_once]
     async fn next_segment(&self, remote: &Remote, backlog: &mut Backlog) -> Result<Segment> {
-        let length = segment_length(backlog.updates.as_slice());
-        let updates: Vec<Update> = backlog.updates.by_ref().take(length).collect();
-        backlog.vector.add(updates.iter().filter_map(|it| it.id));
+        let length = self.segment_length(remote, backlog).await?;
+        let updates: Vec<Update> = backlog.updates.drain(..length).collect();
         let mut more = None;
-        if backlog.pages > 0 && backlog.updates.as_slice().is_empty() {
+        if backlog.has_more && backlog.pages > 0 && backlog.updates.is_empty() {
             more = Some(self.page(remote, Question::More(backlog.vector.clone())));
         }
         let mut wants = self.engine.lock().await.wanted(&updates).await?;
@@ -99,10 +115,46 @@ impl Site {
             join(OptionFuture::from(more), remote.stage(wants, &mut contents)).await;
         // If this page has failed, the next pull asks for it again and reports the error.
         if let Some(page) = page.map(Result::unwrap_or_default) {
-            backlog.pages = if page.has_more { backlog.pages - 1 } else { 0 };
-            backlog.updates = page.updates.into_iter();
+            backlog.pages -= 1;
+            backlog.extend(page.updates, page.has_more);
         }
         staged.map(|()| Segment { updates, contents })
+    }
+
+    /// Returns the number of updates in the next segment, which splits no rename that can be replayed.
+    async fn segment_length(&self, remote: &Remote, backlog: &mut Backlog) -> Result<usize> {
+        let length = fitting(&backlog.updates);
+        let mut updates = backlog.updates[..length].iter();
+        let Some(start) = updates.rposition(|it| it.moved_from.is_some()) else {
+            return Ok(length);
+        };
+        loop {
+            match Extent::of(&backlog.updates[start..]) {
+                Extent::None => return Ok(length),
+                Extent::Whole(count) if start + count <= length => return Ok(length),
+                _ if start > 0 => return Ok(start),
+                Extent::Whole(count) => {
+                    let engine = self.engine.lock().await;
+                    let mut wants = engine.wanted(&backlog.updates[..count]).await?;
+                    wants.retain(|it| !it.is_here() && !is_large(it.remote.size));
+                    let bytes: u64 = wants.iter().map(|it| it.remote.size).sum();
+                    return Ok(if bytes <= 2 * SEGMENT_BYTES_MAX {
+                        count
+                    } else {
+                        length
+                    });
+                }
+                _ if !backlog.has_more || backlog.updates.len() >= RENAME_UPDATES_MAX => {
+                    return Ok(length);
+                }
+                Extent::Unfinished => {
+                    let page = self
+                        .page(remote, Question::More(backlog.vector.clone()))
+                        .await?;
+                    backlog.extend(page.updates, page.has_more);
+                }
+            }
+        }
     }
 
     #[nexus_macros::compile_once]
@@ -111,7 +163,8 @@ impl Site {
             mut updates,
             mut contents,
         } = segment;
-        let last = &updates[updates.len() - 1..];
+        let first = updates.iter().rposition(|it| it.moved_from.is_some());
+        let last = &updates[first.unwrap_or(updates.len() - 1)..];
         let mut wants = self.engine.lock().await.wanted(last).await?;
         wants.retain(|it| is_large(it.remote.size));
         remote.stage(wants, &mut contents).await?;
@@ -140,12 +193,12 @@ impl Site {
 
 /// Returns the number of updates whose contents are staged together. A large file ends a segment, so
 /// that its next version can build on it.
-fn segment_length(updates: &[Update]) -> usize {
+fn fitting(updates: &[Update]) -> usize {
     let mut bytes = 0;
     let last = updates.iter().position(|update| {
         let size: u64 = update.heads.iter().map(|head| head.value.size).sum();
         bytes += size;
-        is_large(size) || bytes > FETCH_BYTES_MAX - WHOLE_BYTES_MAX as u64
+        is_large(size) || bytes > SEGMENT_BYTES_MAX
     });
     last.map_or(updates.len(), |last| last + 1)
 }

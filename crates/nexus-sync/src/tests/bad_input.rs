@@ -8,6 +8,7 @@ use nexus_kernel::{Durability, Kind, Timestamp};
 
 use super::Random;
 use super::mutations::{ROUND_BYTES, check};
+use super::renames::{rename, sees, set_roles};
 use super::sites::{HOUR, Running, Tamper, settle, sites};
 
 async fn assert_reports(site: &Running, text: &str) {
@@ -303,4 +304,60 @@ async fn a_grant_whose_commit_failed_does_not_survive_its_revocation() {
     quota(0).await;
     settle(&[&a, &b]).await;
     assert!(!b.describe().await.concat().contains("bob"));
+}
+
+#[tokio::test]
+async fn a_received_file_may_exceed_the_quota_of_its_directory() {
+    let [a, b] = sites().await;
+    a.write("/scratch/small", "text").await;
+    settle(&[&a, &b]).await;
+    let quota = ask!(SetQuota {
+        path: "/scratch".into(),
+        bytes: Some(100)
+    });
+    b.files.set_quota(quota).await.unwrap();
+    a.write("/scratch/large", &"x".repeat(1_000)).await;
+    settle(&[&a, &b]).await;
+    let refusal = super::sites::write(&b.files, "/scratch/own", "text").await;
+    assert_eq!(refusal.unwrap_err().kind(), Kind::LimitExceeded);
+}
+
+#[tokio::test]
+async fn a_full_site_still_applies_revocations_and_restrictions() {
+    for compares in [false, true] {
+        let [a, b] = sites().await;
+        for path in ["/hr/pay", "/open/f", "/z"] {
+            a.write(path, "text").await;
+        }
+        for path in ["/hr", "/z"] {
+            set_roles(&a, path, &["stop", "viewer@user:eve"]).await;
+        }
+        settle(&[&a, &b]).await;
+        let quota = |bytes| {
+            b.files.set_quota(ask!(SetQuota {
+                path: "/".into(),
+                bytes: Some(bytes)
+            }))
+        };
+        quota(100).await.unwrap();
+        for path in ["/big", "/z"] {
+            a.write(path, &"x".repeat(1_000)).await;
+        }
+        rename(&a, "/open", "/closed").await;
+        for path in ["/hr", "/z", "/closed"] {
+            set_roles(&a, path, &["stop", "viewer@user:ann"]).await;
+        }
+        a.status().await;
+        if compares {
+            let mut engine = a.site.engine.lock().await;
+            engine.trim(&[], 0, false).await.unwrap();
+        }
+        assert_eq!(b.pull(&a).await.unwrap_err().kind(), Kind::LimitExceeded);
+        for path in ["/hr/pay", "/z", "/open/f"] {
+            assert!(!sees(&b, "eve", path).await, "{path}");
+        }
+        quota(0).await.unwrap();
+        settle(&[&a, &b]).await;
+        assert!(sees(&b, "ann", "/closed/f").await);
+    }
 }

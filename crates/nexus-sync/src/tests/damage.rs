@@ -47,9 +47,10 @@ async fn later_changes_pass_a_damaged_file_and_each_remedy_works() {
         }
         a.network.calls.store(0, Relaxed);
         b.pull(&a).await.unwrap_err();
+        // The requests are the pull, a probe of the damage, and a search for revocations.
         assert_eq!(
             a.network.calls.load(Relaxed),
-            2,
+            3,
             "nothing is compared without news"
         );
         assert_eq!(a.site.progress(revision).await.unwrap().reached, 1);

@@ -10,8 +10,9 @@ use nexus_kernel::{Error, Result};
 use nexus_tree::path;
 use parking_lot::Mutex;
 
-use crate::records::{DIRECTORY, Entry, Location, Row, Source, State, key_of};
+use crate::records::{DIRECTORY, Entry, Location, Row, Source, State, Value, key_of};
 use crate::store::{Batch, LocalCommit, Observed, Pause, Store, Touched};
+use crate::zone::gone;
 
 /// Pages are short, so that comparisons take several of them.
 const PAGE: usize = 3;
@@ -26,11 +27,14 @@ pub(super) struct Disk {
     pub commits: Vec<LocalCommit>,
     aside: Vec<Bytes>,
     pub staged: Vec<Bytes>,
+    /// The contents that the other site has offered without having them.
+    pub withheld: Vec<Bytes>,
     state: State,
     pub rows: BTreeMap<String, (String, Arc<Row>)>,
     log: Vec<Arc<Entry>>,
     /// The number of commits that succeed before the site crashes.
     pub fuse: Option<usize>,
+    pub replays: usize,
 }
 
 impl Disk {
@@ -76,6 +80,17 @@ impl Disk {
             .push((self.revision, file.map(Arc::new)));
     }
 
+    pub(super) fn rename(&mut self, from: &str, to: &str) {
+        let moved = self.tree().filter(|it| path::is_within(it.0, from));
+        let moved: Vec<_> = moved.map(|it| (it.0.to_owned(), it.1.clone())).collect();
+        for (path, file) in &moved {
+            self.set(&path.replacen(from, to, 1), Some(Observed::clone(file)));
+        }
+        for (path, _) in moved.iter().rev() {
+            self.set(path, None);
+        }
+    }
+
     fn entries(&self, directory: &str, revision: u64) -> Vec<Touched> {
         let inside = self
             .history
@@ -97,26 +112,35 @@ impl Disk {
             }
     }
 
+    /// Fails as a zone does if the other site could not send a content. Any other must have been staged.
+    fn require(&self, source: &Source) -> Result<()> {
+        if source.etag.is_empty() || self.can_read(source) {
+            return Ok(());
+        }
+        assert!(
+            self.withheld.contains(&source.etag),
+            "{source:?} was not staged"
+        );
+        Err(gone(&source.path))
+    }
+
     fn can_read(&self, source: &Source) -> bool {
         self.staged.contains(&source.etag) || self.has(source)
     }
 
-    /// Returns every content that a path has or had in the tree, or has as a loser.
-    pub(super) fn versions(&self, path: &str) -> Vec<Bytes> {
-        let states = self
-            .history
-            .get(path)
-            .into_iter()
-            .flatten()
-            .flat_map(|it| &it.1)
-            .map(|it| &it.value);
+    /// Returns every content that any path has or had in the tree, or has as a loser.
+    pub(super) fn versions(&self) -> Vec<(String, Bytes)> {
+        let states = self.history.iter().flat_map(|(path, states)| {
+            let files = states.iter().flat_map(|it| &it.1);
+            files.map(move |it| (path, &it.value))
+        });
         let heads = self
             .rows
-            .get(path)
-            .into_iter()
-            .flat_map(|it| &it.1.heads)
-            .map(|it| &it.value);
-        states.chain(heads).map(|it| it.etag.clone()).collect()
+            .iter()
+            .flat_map(|(path, (_, row))| row.heads.iter().map(move |it| (path, &it.value)));
+        let all = states.chain(heads);
+        all.map(|(path, it)| (path.clone(), it.etag.clone()))
+            .collect()
     }
 
     fn keep(&mut self, content: Bytes) -> Location {
@@ -197,6 +221,14 @@ impl Store for Mutex<Disk> {
         Ok(self.lock().can_read(source).then(|| source.etag.clone()))
     }
 
+    async fn has(&self, source: &Source) -> Result<bool> {
+        Ok(self.lock().has(source))
+    }
+
+    async fn extends(&self, source: &Source, earlier: &Value) -> Result<bool> {
+        Ok(source.etag.starts_with(&earlier.etag))
+    }
+
     fn stage(&self, content: Bytes) -> Bytes {
         self.lock().staged.push(content.clone());
         content
@@ -209,7 +241,7 @@ impl Store for Mutex<Disk> {
     }
 
     async fn set_aside(&self, source: &Source, _: &str, _: Option<Location>) -> Result<Location> {
-        assert!(self.lock().can_read(source), "{source:?} was not staged");
+        self.lock().require(source)?;
         Ok(self.lock().keep(source.etag.clone()))
     }
 
@@ -224,13 +256,17 @@ impl Store for Mutex<Disk> {
                 .checked_sub(1)
                 .ok_or_else(|| Error::unavailable("the site has crashed"))?;
         }
-        disk.revision += 1;
         for effect in &batch.effects {
-            assert!(
-                effect.source.etag.is_empty() || disk.can_read(&effect.source),
-                "{:?} was not staged",
-                effect.source
-            );
+            disk.require(&effect.source)?;
+        }
+        disk.revision += 1;
+        let mut state = batch.state.clone();
+        if let Some(rename) = state.renaming.as_mut().filter(|_| batch.by.is_some()) {
+            rename.revision = disk.revision;
+            disk.rename(&rename.from, &rename.to);
+            disk.replays += 1;
+        }
+        for effect in &batch.effects {
             disk.set(&effect.source.path, effect.state.clone());
         }
         for row in batch.rows.values().flat_map(|slot| &slot.new) {
@@ -253,7 +289,7 @@ impl Store for Mutex<Disk> {
                 ..entry.clone()
             }));
         }
-        disk.state = batch.state.clone();
+        disk.state = state;
         Ok(Some(disk.revision))
     }
 }

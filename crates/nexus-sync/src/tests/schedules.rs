@@ -3,6 +3,8 @@
 //! Comparisons skip files that are damaged for a while.
 //!
 //! Every write adds a line that is unique. The checks follow those lines, and know nothing of the rules.
+//! In every second schedule, users also rename files and directories, save as editors do, and append. A line
+//! may then be at any path, because changes follow renames.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,9 +19,12 @@ use super::Random;
 use super::disk::Disk;
 use crate::engine::{Comparison, Cursor, Engine};
 use crate::messages::Response;
-use crate::records::{Author, DIRECTORY, FILE, Update, Value, ancestors};
+use crate::records::{DIRECTORY, FILE, Update, Value, ancestors};
 use crate::rules::{BROKEN, Rule};
-use crate::store::{LocalCommit, Observed, Touched};
+use crate::store::Observed;
+use crate::zone::GONE;
+
+mod changes;
 
 const STEPS: usize = 60;
 const HOUR: i64 = 3_600_000_000_000;
@@ -46,8 +51,9 @@ struct World {
     owed: BTreeSet<Fact>,
     /// The lines that were written below a restriction. No restriction is ever lifted.
     secret: BTreeSet<Fact>,
-    /// The paths at which a user has confirmed a content or moved a loser to, which may beat a delete.
+    /// The paths at which a user has confirmed a content or moved something to or from, which may beat a delete.
     renewed: BTreeSet<String>,
+    has_renames: bool,
     serial: usize,
     merges: usize,
     comparisons: usize,
@@ -119,6 +125,7 @@ impl World {
             owed: BTreeSet::new(),
             secret: BTreeSet::new(),
             renewed: BTreeSet::new(),
+            has_renames: seed % 2 == 1,
             serial: 0,
             merges: 0,
             comparisons: 0,
@@ -167,8 +174,14 @@ impl World {
         (site.cursors, site.comparison) = Default::default();
     }
 
-    /// Replaces a disk with an empty one or with a backup. The lines that only it had are forgiven.
+    /// Replaces a disk with an empty one or with a backup. The lines that only it had at some path are
+    /// forgiven, because an unfinished comparison may have brought only the old half of their rename.
     fn lose_disk(&mut self, at: usize) {
+        let all_lines = |site: &Site| {
+            let versions = site.disk.lock().versions();
+            Vec::from_iter(versions.iter().flat_map(|it| lines(&it.0, &it.1)))
+        };
+        let lost = all_lines(&self.sites[at]);
         match self.random.below(2) {
             0 => self.sites[at] = self.new_site(false),
             _ => *self.sites[at].disk.lock() = self.sites[at].backup.clone(),
@@ -177,118 +190,25 @@ impl World {
         self.sites[at].deleted.clear();
         self.network
             .retain(|(from, to, _)| *from != at && *to != at);
-        self.owed.retain(|fact| {
-            let mut versions = self
-                .sites
-                .iter()
-                .flat_map(|site| site.disk.lock().versions(&fact.0));
-            versions.any(|content| lines(&fact.0, &content).contains(fact))
-        });
-    }
-
-    fn forgive(&mut self, path: &str, content: &Bytes) {
-        lines(path, content)
-            .iter()
-            .for_each(|fact| _ = self.owed.remove(fact));
-    }
-
-    fn remove(&mut self, at: usize, disk: &mut Disk, top: &str) {
-        let paths: Vec<String> = disk
-            .tree()
-            .rev()
-            .filter(|it| is_within(it.0, top))
-            .map(|it| it.0.to_owned())
-            .collect();
-        for path in paths {
-            for content in visible(disk, &path).into_iter().filter(|it| !it.is_empty()) {
-                self.forgive(&path, &content);
-                self.sites[at].deleted.push((path.clone(), content));
-            }
-            disk.set(&path, None);
+        let left: BTreeSet<Fact> = self.sites.iter().flat_map(all_lines).collect();
+        for (path, line) in lost.iter().filter(|it| !left.contains(it)) {
+            self.forgive(path, line);
         }
     }
 
-    fn write(&mut self, disk: &mut Disk, path: &str) {
-        self.serial += 1;
-        let (line, old) = (
-            format!("w{}", self.serial),
-            disk.get(path).map(|it| it.value.etag.clone()),
-        );
-        let new = file(
-            FILE,
-            &self
-                .random
-                .edit(old.as_ref().map(|it| str::from_utf8(it).unwrap()), &line),
-        );
-        let kept = lines(path, &new.value.etag);
-        for replaced in lines(path, &old.unwrap_or_default())
-            .iter()
-            .filter(|it| !kept.contains(it))
-        {
-            self.owed.remove(replaced);
-        }
-        let fact = (path.to_owned(), Bytes::from(line));
-        self.secret
-            .extend(is_restricted(disk, path).then(|| fact.clone()));
-        self.owed.insert(fact);
-        disk.set(path, Some(new));
+    /// Returns the lines of a content as they are owed.
+    fn facts(&self, path: &str, content: &Bytes) -> Vec<Fact> {
+        lines(if self.has_renames { "" } else { path }, content)
     }
 
-    /// Makes one commit as a user, which the engine notices only later.
-    fn change(&mut self, at: usize) {
-        let (disk, path) = (self.sites[at].disk.clone(), self.random.path());
-        let disk = &mut *disk.lock();
-        (disk.revision, disk.now) = (disk.revision + 1, disk.now + 1_000);
-        // A file in the way is changed instead.
-        let path = ancestors(path)
-            .into_iter()
-            .find(|it| disk.get(it).is_some_and(|it| it.value.kind == FILE))
-            .unwrap_or(path);
-        let mut touched = vec![Touched::tree(path)];
-        let mut moves = std::collections::BTreeMap::new();
-        match (
-            disk.get(path).map(|it| Observed::clone(it)),
-            self.random.below(8),
-        ) {
-            (Some(_), 0 | 1) => self.remove(at, disk, path),
-            (Some(mut old), choice) if old.value.kind == DIRECTORY => {
-                let was_granted = old.roles.pop_if(|it| it.as_str() != "stop").is_some();
-                if choice < 5 {
-                    old.roles = vec!["stop".to_owned()];
-                }
-                old.roles
-                    .extend((!was_granted).then(|| "viewer@user:ann".to_owned()));
-                disk.set(path, Some(old));
-            }
-            (Some(old), 2) if disk.get("/b").is_none() => {
-                self.renewed
-                    .extend((visible(disk, path).len() > 1).then(|| "/b".to_owned()));
-                self.remove(at, disk, path);
-                disk.set("/b", Some(old));
-                moves.insert("/b".to_owned(), path.to_owned());
-                touched.insert(0, Touched::tree("/b"));
-                self.write(disk, "/b");
-            }
-            _ => {
-                for above in ancestors(path) {
-                    if disk.get(above).is_none() {
-                        disk.set(above, Some(file(DIRECTORY, "")));
-                    }
-                }
-                self.write(disk, path);
-            }
+    /// Lets conflicts follow the renames so far, because a user who removes a file knowingly removes them.
+    fn show_conflicts(&mut self, at: usize) -> Result<()> {
+        let site = &mut self.sites[at];
+        let has_conflicts = |disk: &Disk| disk.rows.values().any(|it| !it.1.losers().is_empty());
+        if self.has_renames && has_conflicts(&site.disk.lock()) {
+            now(site.engine.scan())?;
         }
-        let by = Author {
-            actor: format!("user:{at}"),
-            ..Author::default()
-        };
-        disk.commits.push(LocalCommit {
-            revision: disk.revision,
-            time: disk.now,
-            by,
-            touched,
-            moves,
-        });
+        Ok(())
     }
 
     fn dismiss(&mut self, at: usize) -> Result<()> {
@@ -313,18 +233,27 @@ impl World {
 
     fn deliver(&mut self, from: usize, to: usize, page: &Response) -> Result<()> {
         self.sites[to].comparison = page.horizon.as_ref().map(|_| (from, Comparison::default()));
-        self.apply(from, to, &page.updates)
+        match self.apply(from, to, &page.updates) {
+            Err(error) if error.fact(GONE).is_some() && self.has_renames => {
+                self.sites[to].comparison = Some((from, Comparison::default()));
+                Ok(())
+            }
+            applied => applied,
+        }
     }
 
     fn apply(&mut self, from: usize, to: usize, mut updates: &[Update]) -> Result<()> {
         let wants = now(self.sites[to].engine.wanted(updates))?;
         if let Some(want) = wants
             .iter()
-            .find(|it| !self.sites[from].disk.lock().has(&it.remote))
+            .find(|it| !it.is_here() && !self.sites[from].disk.lock().has(&it.remote))
         {
             return violated("a content cannot be sent", &want.remote);
         }
         self.sites[to].disk.lock().staged = wants.iter().map(|it| it.remote.etag.clone()).collect();
+        let heads = updates.iter().flat_map(|it| &it.heads);
+        let withheld = heads.filter(|it| it.location.is_none());
+        self.sites[to].disk.lock().withheld = withheld.map(|it| it.value.etag.clone()).collect();
         while !updates.is_empty() {
             updates = &updates[now(self.sites[to].engine.apply(updates))?..];
             self.check_site(to, &self.sites[to].deleted)?;
@@ -366,7 +295,7 @@ impl World {
         let at = self.random.below(count);
         let other = (at + 1 + self.random.below(count - 1)) % count;
         match self.random.below(100) {
-            0..30 => self.change(at),
+            0..30 => self.show_conflicts(at).map(|()| self.change(at))?,
             30..80 if self.sites[at].comparison.is_some() => {
                 let damaged = self.random.path();
                 self.compare_one_page(at, Some(damaged))?;
@@ -453,14 +382,17 @@ impl World {
             .iter()
             .try_for_each(|site| self.check_site(0, &site.deleted))?;
         let disk = self.sites[0].disk.lock();
-        let is_there = |fact: &Fact| {
-            visible(&disk, &fact.0)
-                .iter()
-                .any(|it| lines(&fact.0, it).contains(fact))
-        };
+        let mut there = BTreeSet::new();
+        for (path, _) in disk.tree() {
+            there.extend(
+                visible(&disk, path)
+                    .iter()
+                    .flat_map(|it| self.facts(path, it)),
+            );
+        }
         self.owed
-            .iter()
-            .find(|it| !is_there(it))
+            .difference(&there)
+            .next()
             .map_or(Ok(()), |it| violated("an acknowledged line is missing", it))
     }
 
@@ -468,7 +400,7 @@ impl World {
         let disk = self.sites[at].disk.lock();
         for fact in deleted {
             if disk.get(&fact.0).is_some_and(|it| it.value.etag == fact.1)
-                && !self.renewed.contains(&fact.0)
+                && !self.renewed.iter().any(|it| is_within(&fact.0, it))
             {
                 return violated("a deleted content has returned", fact);
             }
@@ -514,6 +446,7 @@ impl Site {
             .last()
             .is_none_or(|it| it.revision <= state.scanned)
             && state.vector.covers_all(&state.horizon)
+            && state.renaming.is_none()
     }
 
     fn files(&self) -> Vec<(String, Value, Vec<String>, Vec<Bytes>)> {
@@ -533,13 +466,13 @@ impl Site {
 
 #[test]
 fn sites_converge_and_lose_nothing() {
-    // `cargo xtask wide` runs 10,000 schedules.
+    // `cargo xtask wide` runs 20,000 schedules.
     let seeds = if nexus_testkit::widened(1) > 1 {
-        nexus_testkit::widened(1_000)
+        nexus_testkit::widened(2_000)
     } else {
-        300
+        600
     };
-    let (mut failures, mut merges, mut comparisons) = (Vec::new(), 0, 0);
+    let (mut failures, mut merges, mut comparisons, mut replays) = (Vec::new(), 0, 0, 0);
     for seed in 0..seeds {
         let mut world = World::new(seed);
         failures.extend(
@@ -549,6 +482,11 @@ fn sites_converge_and_lose_nothing() {
                 .map(|error| format!("seed {seed}: {error}")),
         );
         (merges, comparisons) = (merges + world.merges, comparisons + world.comparisons);
+        replays += world
+            .sites
+            .iter()
+            .map(|it| it.disk.lock().replays)
+            .sum::<usize>();
     }
     assert!(
         failures.is_empty(),
@@ -557,8 +495,8 @@ fn sites_converge_and_lose_nothing() {
         failures[..failures.len().min(10)].join("\n")
     );
     assert!(
-        merges.min(comparisons) as u64 > seeds / 2,
-        "only {merges} merges and {comparisons} comparisons"
+        merges.min(comparisons).min(replays) as u64 > seeds / 2,
+        "only {merges} merges, {comparisons} comparisons and {replays} replayed renames"
     );
 }
 

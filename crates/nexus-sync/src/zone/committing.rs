@@ -97,6 +97,12 @@ impl ZoneStore {
 
     #[nexus_macros::compile_once]
     async fn stage_effects(&self, tx: &mut Tx<'_>, batch: &Batch) -> Result<()> {
+        if batch.by.is_some() {
+            tx.may_exceed_directory_quotas();
+            if let Some(rename) = &batch.state.renaming {
+                self.stage_rename(tx, rename).await?;
+            }
+        }
         for effect in &batch.effects {
             self.stage_effect(tx, effect).await?;
         }

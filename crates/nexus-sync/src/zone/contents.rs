@@ -22,8 +22,8 @@ pub(crate) const GONE: &str = "missing_content";
 pub(crate) enum Staged {
     Bytes(Bytes),
     Stored(Arc<Stored>),
-    /// The content of an inode of this zone.
-    Shared(Arc<InodeRecord>),
+    /// A content that this zone has.
+    Here(Source),
 }
 
 pub(crate) fn gone(path: &str) -> Error {
@@ -77,24 +77,20 @@ impl ZoneStore {
         Ok(None)
     }
 
-    async fn staged_or_found(&self, source: &Source) -> Result<Option<Staged>> {
+    fn staged_for(&self, source: &Source) -> Staged {
         let staged = self.staged.lock().get(&source.etag).cloned();
-        match staged {
-            None => Ok(self
-                .find(source)
-                .await?
-                .map(|record| Staged::Shared(Arc::new(record)))),
-            staged => Ok(staged),
-        }
+        staged.unwrap_or_else(|| Staged::Here(source.clone()))
     }
 
     pub(super) async fn bytes_of(&self, source: &Source) -> Result<Option<Bytes>> {
         let store = &self.tree.content;
-        Ok(Some(match self.staged_or_found(source).await? {
-            None => return Ok(None),
-            Some(Staged::Bytes(bytes)) => bytes,
-            Some(Staged::Shared(record)) => store.bytes(&record, 0..record.size).await?,
-            Some(Staged::Stored(stored)) => match &stored.placement {
+        Ok(Some(match self.staged_for(source) {
+            Staged::Bytes(bytes) => bytes,
+            Staged::Here(here) => match self.find(&here).await? {
+                Some(record) => store.bytes(&record, 0..record.size).await?,
+                None => return Ok(None),
+            },
+            Staged::Stored(stored) => match &stored.placement {
                 Placement::Chunks(pages) => {
                     collect(store.stream_listed(pages), stored.size as usize).await?
                 }
@@ -111,13 +107,12 @@ impl ZoneStore {
         before: &InodeRecord,
     ) -> Result<Arc<Stored>> {
         let store = &self.tree.content;
-        let bytes = match self
-            .staged_or_found(source)
-            .await?
-            .ok_or_else(|| gone(&source.path))?
-        {
+        let bytes = match self.staged_for(source) {
             Staged::Stored(stored) => return Ok(stored),
-            Staged::Shared(record) => return Stored::of_the_past(&record).map(Arc::new),
+            Staged::Here(here) => {
+                let record = self.find(&here).await?.ok_or_else(|| gone(&source.path))?;
+                return Stored::of_the_past(&record).map(Arc::new);
+            }
             Staged::Bytes(bytes) => bytes,
         };
         if let Some(start) = bytes

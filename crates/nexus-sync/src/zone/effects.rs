@@ -1,6 +1,6 @@
 //! Makes one path of the tree equal to its winning version, and keeps other versions in its history.
 
-use nexus_fs::{ChangeKind, FileKind, Ino, RemoveOptions};
+use nexus_fs::{ChangeKind, FileKind, Ino, MoveOptions, RemoveOptions};
 use nexus_kernel::{Durability, Error, Op, Result, Revision};
 use nexus_tree::records::{InodeRecord, Replaced, kind_of};
 use nexus_tree::resolve::End;
@@ -11,7 +11,7 @@ use nexus_tree::{keys, path};
 use super::reading::{inode_at, is_oversized};
 use super::{ZoneStore, gone};
 use crate::messages::refused;
-use crate::records::{Author, DIRECTORY, FILE, Location, SYMLINK, Source, Value};
+use crate::records::{Author, DIRECTORY, FILE, Location, Rename, SYMLINK, Source, Value};
 use crate::store::{Effect, Observed};
 
 #[nexus_macros::declare_send]
@@ -123,6 +123,20 @@ impl ZoneStore {
         }
         // Roles have a commit of their own, which comes first. A new directory is thus never open.
         self.change_roles(tx, ino, old_roles, &state.roles).await
+    }
+
+    pub(super) async fn stage_rename(&self, tx: &mut Tx<'_>, rename: &Rename) -> Result<()> {
+        let moved = self.present(tx, &rename.from).await?.map(|it| it.0);
+        if moved == self.present(tx, &rename.to).await?.map(|it| it.0) {
+            // The rename would succeed, and change nothing.
+            return Err(Error::conflict("both names are hard links to one file"));
+        }
+        let step = Step::Rename {
+            from: rename.from.clone(),
+            to: rename.to.clone(),
+            options: MoveOptions::default(),
+        };
+        Box::pin(step.apply(tx)).await.map(drop)
     }
 
     /// Returns what is at a path. It never follows a symbolic link.

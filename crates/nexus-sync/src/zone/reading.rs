@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use nexus_fs::{ChangeKind, Record};
+use nexus_fs::{Change, ChangeKind, Record};
 use nexus_kernel::{Result, Revision, Scan};
 use nexus_macros::{compile_once, declare_send};
 use nexus_tree::cache::CachedInode;
@@ -19,6 +19,8 @@ use crate::store::{LocalCommit, Observed, Touched};
 /// The custom metadata of a file is sent if its keys and values have at most this many bytes.
 const METADATA_BYTES_MAX: usize = 100 << 10;
 const OVERSIZED_LISTED_MAX: usize = 10;
+/// The renames in a commit with more changes reach the other sites as copies.
+const PLAIN_CHANGES_MAX: usize = 256;
 
 /// The paths of directories, as long as no directory moves.
 type Directories = HashMap<u64, Option<String>>;
@@ -29,6 +31,29 @@ pub(super) fn is_oversized(metadata: &BTreeMap<String, bytes::Bytes>) -> bool {
         .map(|it| it.0.len() + it.1.len())
         .sum::<usize>()
         > METADATA_BYTES_MAX
+}
+
+fn is_rename(change: &Change) -> bool {
+    matches!(change.kind, ChangeKind::FileRename | ChangeKind::DirRename)
+}
+
+/// Returns whether no other change of a commit touches what a rename moves or replaces.
+fn is_plain(rename: &Change, all: &[Change]) -> bool {
+    let touches = |other: &Change| {
+        [&other.path]
+            .into_iter()
+            .chain(&other.old_path)
+            .any(|path| {
+                [&rename.path]
+                    .into_iter()
+                    .chain(&rename.old_path)
+                    .any(|moved| {
+                        path::is_within(path, moved)
+                            || other.kind.is_of_a_tree() && path::is_within(moved, path)
+                    })
+            })
+    };
+    all.len() <= PLAIN_CHANGES_MAX && all.iter().filter(|it| touches(it)).count() == 1
 }
 
 /// Returns the inode at a path, without following any symbolic link.
@@ -90,12 +115,13 @@ impl ZoneStore {
                 directories.clear();
             }
             let touched = self.touched_by(&record, &mut directories).await?;
-            let renames = record
-                .changes
-                .iter()
-                .filter(|it| matches!(it.kind, ChangeKind::FileRename | ChangeKind::DirRename));
-            let moves = renames
+            let renames = || record.changes.iter().filter(|it| is_rename(it));
+            let moves = renames()
                 .filter_map(|it| Some((it.path.clone(), it.old_path.clone()?)))
+                .collect();
+            let plain_moves = renames()
+                .filter(|it| is_plain(it, &record.changes))
+                .map(|it| it.path.clone())
                 .collect();
             let Record {
                 revision,
@@ -119,6 +145,8 @@ impl ZoneStore {
                 by,
                 touched,
                 moves,
+                plain_moves,
+                is_replayed: false,
             });
         }
         Ok((commits, until.0))
@@ -159,11 +187,10 @@ impl ZoneStore {
             if change.kind.leaves_files() {
                 continue;
             }
-            let is_move = matches!(change.kind, ChangeKind::FileRename | ChangeKind::DirRename);
             let old = change
                 .old_path
                 .as_ref()
-                .filter(|_| is_move)
+                .filter(|_| is_rename(change))
                 .map(|path| (true, path, change.old_parent));
             for (is_old, logged, parent) in [(false, &change.path, Some(change.parent))]
                 .into_iter()

@@ -7,6 +7,7 @@ use nexus_kernel::{Durability, Op, Result};
 use nexus_tree::records::{decode, encode};
 use nexus_tree::tx::Tx;
 
+use super::reading::inode_at;
 use super::{ZoneStore, key};
 use crate::records::Author;
 use crate::rules::is_barrier;
@@ -41,6 +42,20 @@ impl ZoneStore {
         self.shares
             .change_role_texts(&tx.caller.context, inode, old, new)
             .await
+    }
+
+    /// Takes access away at a path, without a commit of the engine.
+    pub(crate) async fn narrow_roles(
+        &self,
+        path: &str,
+        old: &[String],
+        new: &[String],
+    ) -> Result<()> {
+        let Some(inode) = inode_at(self.view(), path).await? else {
+            return Ok(());
+        };
+        let who = self.caller(&Author::default()).context;
+        self.shares.change_role_texts(&who, inode, old, new).await
     }
 
     pub(super) async fn withdraw_pending_grants(&self) -> Result<()> {

@@ -50,4 +50,9 @@ impl Tx<'_> {
     pub fn makes_room(&mut self) {
         self.makes_room = true;
     }
+
+    /// Allows the commit above the quotas of directories, because another site has already accepted it.
+    pub fn may_exceed_directory_quotas(&mut self) {
+        self.exceeds_quotas = true;
+    }
 }

@@ -318,6 +318,7 @@ impl<'t, 'a> Charges<'t, 'a> {
             let (stored, judged) = self.tx.zone_load();
             reserved.push(meter.reserve(stored, judged)?);
         }
+        let is_allowed = is_allowed || self.tx.exceeds_quotas;
         let reserve = |(dir, load): (u64, Load)| {
             let judged = if is_allowed { Load::default() } else { load };
             meters.get(&dir).map(|meter| meter.reserve(load, judged))

@@ -1,5 +1,7 @@
-//! The extended attributes that report replication, and wait for it.
+//! Mounts of an eventual zone: open files, and the extended attributes that report replication.
 
+use std::fs::File;
+use std::io::{Read, Write};
 use std::{fs, thread};
 
 use nexus_tests::{Polling, Sites};
@@ -40,5 +42,36 @@ fn attributes_report_replication_and_wait_for_it() {
         assert_eq!(waiting.join().unwrap(), "all");
     });
     assert_eq!(sites.node(1).http().read("/team/d/new").text(), "new");
+    mount.unmount();
+}
+
+#[test]
+fn open_files_outlast_the_renames_of_another_site() {
+    let sites = Sites::start(2);
+    sites.share("team", "eventual");
+    let (office, laptop) = (sites.cli(0), sites.node(1).http());
+    let (old, new) = ("old ".repeat(500_000), "new ".repeat(500_000));
+    laptop.write("/team/model", old.clone()).ok();
+    let mount = Remote::mount(sites.cli(1));
+    fs::create_dir(mount.path("team/job")).unwrap();
+    let mut results = File::create(mount.path("team/job/results")).unwrap();
+    results.write_all(b"before\n").unwrap();
+    results.sync_all().unwrap();
+    let (mut model, mut read) = (File::open(mount.path("team/model")).unwrap(), vec![0; 4]);
+    model.read_exact(&mut read).unwrap();
+    sites.settle("team");
+
+    office.ok(["mv", "/team/job", "/team/done"]);
+    sites.node(0).http().write("/team/next", new.clone()).ok();
+    office.ok(["mv", "/team/next", "/team/model"]);
+    sites.settle("team");
+    results.write_all(b"after\n").unwrap();
+    results.sync_all().unwrap();
+    model.read_to_end(&mut read).unwrap();
+    drop((results, model));
+    sites.settle("team");
+
+    assert!(read == old.as_bytes() && laptop.read("/team/model").text() == new);
+    assert_eq!(office.ok(["cat", "/team/done/results"]), "before\nafter\n");
     mount.unmount();
 }
