@@ -421,3 +421,35 @@ fn the_replica_of_zone_format_13_is_kept() {
     ok(&node.cli(), "zones leave team --force");
     assert_eq!(ok(&node.cli(), "cat /team/f.txt"), "shared");
 }
+
+/// One of the two sites is a follower, which forwards the requests to the leader.
+#[test]
+fn s3_works_with_a_key_of_the_zone_at_every_site() {
+    let sites = Sites::start(2);
+    let key = ok(&sites.cli(0), "zones create team --at /team");
+    let cli = sites.node(0).cli_with(&key);
+    ok(&cli, "mkdir /reports");
+    let made: Value = serde_json::from_str(&ok(&cli, "s3 credentials --json")).unwrap();
+    let user = ["access_key_id", "secret_access_key"].map(|it| made[it].as_str().unwrap());
+    sites.join("team", 1, &[]);
+    sites.settle("team");
+    let s3 = |site: usize, options: &[&str]| {
+        let polling = Polling::by_process();
+        loop {
+            let answer = run(Command::new("curl")
+                .args(["-s", "--noproxy", "*", "-w", " %{http_code}"])
+                .args(["--aws-sigv4", "aws:amz:us-east-1:s3", "-u", &user.join(":")])
+                .args(["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"])
+                .args(options)
+                .arg(format!("{}/reports/f", sites.node(site).url())));
+            if !answer.trim().ends_with("503") || !polling.pause() {
+                return answer.trim().to_owned();
+            }
+        }
+    };
+    for (site, text) in [(0, "first"), (1, "second")] {
+        let put = ["-X", "PUT", "-H", "content-type: text/plain", "-d", text];
+        assert_eq!(s3(site, &put), "200");
+        assert_eq!(s3(1 - site, &[]), format!("{text} 200"));
+    }
+}

@@ -1,4 +1,5 @@
-//! The gRPC method `Buckets.Forward`, which serves the S3 requests that arrive through a mount.
+//! The gRPC method `Buckets.Forward`, which serves the S3 requests that arrive through a mount, or
+//! that another member or site forwards.
 
 use futures::{StreamExt, TryStreamExt};
 use nexus_dispatch::requests::serve_bucket_frames;
@@ -8,7 +9,7 @@ use tonic::{Request, Streaming};
 
 use super::content::interrupted;
 use super::{Answers, status};
-use crate::shared::Shared;
+use crate::shared::{FromMember, Shared};
 
 /// This is enough for the longest keys in a batch, and for the most parts of an upload.
 pub(super) const FRAME_BYTES_MAX: usize = 4 << 20;
@@ -18,7 +19,9 @@ pub(super) async fn send(
     request: Request<Streaming<BucketFrame>>,
 ) -> Result<Answers<BucketFrame>> {
     let zone = shared.client_of(request.extensions(), None)?;
-    if zone.context().principal.guest().is_none() {
+    // The S3 gateway of the forwarding node has made its checks. No client can set this extension.
+    let is_forwarded = request.extensions().get::<FromMember>().is_some();
+    if !is_forwarded && zone.context().principal.guest().is_none() {
         return Err(Error::denied(
             "this method serves only mounts; use the S3 protocol",
         ));
