@@ -55,6 +55,14 @@ impl ServedZone {
         state.map_or(Consistency::Strong, |it| it.mode(&self.services.mechanisms))
     }
 
+    /// Returns whether the mode of another zone is being changed.
+    pub(crate) fn is_changing_mode(&self, zone: &str) -> bool {
+        let (root, member) = (self.root_or_self(), self.services.member.as_ref());
+        let state = root.services.federation.as_ref();
+        state.is_some_and(|it| it.is_changing_mode(zone))
+            || member.is_some_and(|it| it.is_frozen(zone))
+    }
+
     /// Waits for a limited time until the mode of another zone is no longer being changed.
     #[doc(hidden)]
     pub async fn await_mode(&self, zone: &str) {

@@ -377,6 +377,10 @@ impl Node for Neighbours {
         self.zone.handles.close_all().await;
     }
 
+    fn is_changing_mode(&self, zone: &str) -> bool {
+        self.zone.is_changing_mode(zone)
+    }
+
     async fn await_mode(&self, zone: &str) {
         self.zone.await_mode(zone).await;
     }

@@ -205,6 +205,11 @@ pub trait Node: Send + Sync + 'static {
     /// Saves and closes the files that clients have open in that zone.
     async fn close_files(&self) {}
 
+    /// Returns whether the mode of a zone is being changed.
+    fn is_changing_mode(&self, _zone: &str) -> bool {
+        false
+    }
+
     /// Waits for a limited time until the mode of a zone is no longer being changed.
     async fn await_mode(&self, _zone: &str) {}
 

@@ -100,6 +100,27 @@ fn every_change_of_mode_keeps_the_acknowledged_writes() {
     );
 }
 
+/// The second site's copy is replaced while a program reads through its mount.
+#[test]
+fn a_change_of_mode_gives_readers_no_final_refusal() {
+    let sites = Sites::start(2);
+    sites.share("team", "eventual");
+    write(&sites, 0, "/team/f", "text");
+    sites.settle("team");
+    let (stop, http) = (&AtomicBool::new(false), sites.node(1).http());
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            while !stop.load(SeqCst) && Polling::by_request().pause() {
+                let answer = http.read("/team/f");
+                assert!(matches!(answer.status, 200 | 503), "{}", answer.text());
+            }
+        });
+        let _stopping = Stop(stop);
+        ok(&sites.cli(0), "zones consistency team strong");
+    });
+    assert_eq!(read(&sites, 1, "/team/f"), "text");
+}
+
 /// After a crash during a change of mode, all sites end in the same mode, with all files.
 #[test]
 fn a_change_of_mode_survives_a_crash() {

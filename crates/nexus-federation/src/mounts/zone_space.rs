@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_api::{At, Retry, Right, Rights};
+use nexus_api::{At, MOUNT_ENDED, Retry, Right, Rights};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
 use nexus_fs::{At as When, Ino, MountPoint};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Outcome, Result};
 use nexus_service_api::guest::{EVERYONE, mount_ended};
-use nexus_service_api::{Context, Principal, join_prefixes};
+use nexus_service_api::{Context, Principal, RETRY_AFTER_MS, join_prefixes};
 use tokio::time::Instant;
 
 use crate::mounts::idempotency;
@@ -115,6 +115,25 @@ impl Site {
     pub(crate) async fn send_through(
         &self,
         point: &Point,
+        caller: Caller,
+        request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        let is_changing = || matches!(&point.mount.target, Target::Zone(name) if self.node.is_changing_mode(name));
+        let was_changing = is_changing();
+        let answer = self.send_to_target(point, caller, request).await;
+        // A change of mode replaces this site's copy, and only then gives it the mount's reference.
+        answer.map_err(|error| {
+            if error.fact(MOUNT_ENDED).is_some() && (was_changing || is_changing()) {
+                being_replaced(error.outcome())
+            } else {
+                error
+            }
+        })
+    }
+
+    async fn send_to_target(
+        &self,
+        point: &Point,
         mut caller: Caller,
         request: AnyRequest,
     ) -> Result<AnyAnswer> {
@@ -213,6 +232,19 @@ impl Site {
             }
             _ => self.state.shares.full_name(name).await,
         }
+    }
+}
+
+fn being_replaced(outcome: Outcome) -> Error {
+    let error = Error::unavailable(
+        "this site's copy of the zone is being replaced, because its consistency mode is being \
+         changed; try again, or see `nexus zones status`",
+    )
+    .with(RETRY_AFTER_MS, 500);
+    if outcome == Outcome::Unknown {
+        error.outcome_unknown()
+    } else {
+        error
     }
 }
 
