@@ -230,3 +230,16 @@ fn a_zone_of_format_12_opens_with_its_conflict() {
     ok(&node.cli(), "conflicts restore /team/f.txt");
     assert_eq!(ok(&node.cli(), "cat /team/f.txt"), "loser");
 }
+
+#[test]
+fn open_conflicts_prevent_a_change_of_mode() {
+    let sites = Sites::start(2);
+    sites.share("team", "eventual");
+    collide(&sites, &["/plan"]);
+    let cli = sites.cli(0);
+    let refusal = cli.fails("zones consistency team strong".split(' '));
+    assert!(refusal.contains("has open conflicts"), "{refusal}");
+    assert_eq!(conflicts(&cli).len(), 1);
+    ok(&cli, "conflicts dismiss /team/plan");
+    ok(&cli, "zones consistency team strong");
+}

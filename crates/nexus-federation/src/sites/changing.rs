@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use nexus_api::{Consistency, ROOT_ZONE, Role};
+use nexus_api::{Consistency, ROOT_ZONE, Role, ZoneStatus};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::guest::{ADMINS, qualify};
@@ -19,12 +19,13 @@ use tokio::time::sleep;
 
 use super::group::{Change, Group, check_voters};
 use super::messages::{CONTROL, Control, ModeCall, Order, to_json, unreadable};
+use super::mode::OPEN_CONFLICTS;
 use super::roster::Roster;
 use crate::records::Reference;
 use crate::sites::mechanisms::SiteId;
 use crate::state::Federation;
 use crate::transport::calls::{Call, RoleChange};
-use crate::transport::sent::SentContext;
+use crate::transport::sent::{Proto, SentContext};
 
 /// The time for the requests that were not held to reach the zone.
 const GRACE: Duration = Duration::from_millis(200);
@@ -184,6 +185,13 @@ impl Roster {
         }
         self.check_settled(&group)?;
         if !group.is_shared() {
+            // The conflicts with sites that have left are still listed.
+            if !group.is_voting && to != Consistency::Eventual {
+                let status: Proto<ZoneStatus> = self.ask(ModeCall::Status).await?;
+                if status.0.mode == Consistency::Eventual {
+                    self.ask::<()>(ModeCall::CHECK_CONFLICTS).await?;
+                }
+            }
             self.stop_voting().await?;
         } else if group.is_voting == (to == Consistency::Eventual) {
             // Find a site that is out of reach before any write is held.
@@ -391,9 +399,14 @@ impl Roster {
                 self.root.node.publish_freeze(&self.zone).await
             }
             Step::Quiesce => self.ask(ModeCall::Quiesce).await,
-            Step::Drain => self.ask(ModeCall::Drain { copies: u32::MAX }).await,
+            Step::Drain => self.ask(ModeCall::drain(u32::MAX)).await,
             Step::CatchUp => self.consensus()?.catch_up(&self.zone).await,
-            Step::Keep if !coordinates => {
+            Step::Keep => {
+                // All sites have drained and take no writes, so no further conflict can arise.
+                self.ask::<()>(ModeCall::CHECK_CONFLICTS).await?;
+                if coordinates {
+                    return Ok(());
+                }
                 change.mounts = self.ask(ModeCall::References).await?;
                 let name = change.kept_name(&self.zone);
                 if !self.kept_zones().contains(&name) {
@@ -418,7 +431,7 @@ impl Roster {
                 Ok(())
             }
             Step::SetMode if coordinates => self.ask(ModeCall::Set(change.to)).await,
-            Step::Keep | Step::Commit | Step::SetMode => Ok(()),
+            Step::Commit | Step::SetMode => Ok(()),
         }
     }
 
@@ -480,7 +493,10 @@ fn ids(group: &Group) -> Vec<SiteId> {
 }
 
 fn not_changed(error: &Error) -> Error {
-    error
-        .to_not_applied()
-        .with("mode", "unchanged; this change needs every site")
+    let mode = if error.fact(OPEN_CONFLICTS).is_some() {
+        "unchanged"
+    } else {
+        "unchanged; this change needs every site"
+    };
+    error.to_not_applied().with("mode", mode)
 }

@@ -79,7 +79,7 @@ impl Roster {
         self.check_settled(group)?;
         check_dispensable(group, group.own)?;
         if !group.is_voting {
-            return self.ask(ModeCall::Drain { copies: 2 }).await;
+            return self.ask(ModeCall::drain(2)).await;
         }
         self.consensus()?.catch_up(&self.zone).await?;
         self.consensus()?.remove(&self.zone, group.own).await

@@ -29,6 +29,9 @@ pub(crate) enum ModeCall {
     /// Waits until this many copies, or all, have everything that this one has.
     Drain {
         copies: u32,
+        /// Also fails if the zone has open conflicts. An earlier version ignores this.
+        #[serde(default)]
+        refuses_conflicts: bool,
     },
     /// Makes FUSE clients send the changes that they have deferred.
     Recall,
@@ -41,6 +44,21 @@ pub(crate) enum ModeCall {
     /// Returns the name under which this site joined, unless it was the first.
     JoinedAs,
     SitesChanged,
+}
+
+impl ModeCall {
+    /// Fails if an eventual zone has open conflicts. It waits for no copy.
+    pub(super) const CHECK_CONFLICTS: Self = Self::Drain {
+        copies: 0,
+        refuses_conflicts: true,
+    };
+
+    pub(super) const fn drain(copies: u32) -> Self {
+        Self::Drain {
+            copies,
+            refuses_conflicts: false,
+        }
+    }
 }
 
 /// A call from a zone to the root zone of its own site.

@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::{Consistency, Replicated, ReplicationLevel, WaitForReplication, ZoneStatus};
+use nexus_api::{
+    Consistency, ListConflicts, Replicated, ReplicationLevel, WaitForReplication, ZoneStatus, ask,
+};
 use nexus_fs::At;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
@@ -22,6 +24,8 @@ use crate::state::Federation;
 use crate::transport::calls::encode;
 use crate::transport::sent::Proto;
 
+/// The fact that counts the conflicts which prevent a change of mode.
+pub(super) const OPEN_CONFLICTS: &str = "open_conflicts";
 const WAIT_MS: u64 = 30_000;
 const WAIT_MS_MAX: u64 = 60_000;
 const PAUSE_MAX: Duration = Duration::from_millis(100);
@@ -80,9 +84,15 @@ impl Site {
             ModeCall::JoinedAs => return Ok(encode(&self.state.joined_as)),
             ModeCall::References => return self.local_references().await.map(encode),
             ModeCall::Set(mode) => self.set_mode(mode).await?,
-            ModeCall::Drain { copies } => {
+            ModeCall::Drain {
+                copies,
+                refuses_conflicts,
+            } => {
                 self.await_progress(files.sync().await?, ReplicationLevel::All, copies, WAIT_MS)
                     .await?;
+                if refuses_conflicts {
+                    self.check_no_conflicts().await?;
+                }
             }
             ModeCall::Recall => files.recall_subtrees(None).await,
             ModeCall::Quiesce => {
@@ -98,6 +108,22 @@ impl Site {
             ModeCall::SitesChanged => self.synchroniser()?.sites_changed(),
         }
         Ok(Value::Null)
+    }
+
+    /// Only an eventual zone lists conflicts, so a change of mode would drop them.
+    async fn check_no_conflicts(&self) -> Result<()> {
+        let (files, synchroniser) = (self.state.files(&Context::system()), self.synchroniser()?);
+        let all = ask!(ListConflicts {
+            path: "/".to_owned()
+        });
+        match synchroniser.conflicts(&files, all).await?.conflicts.len() {
+            0 => Ok(()),
+            count => Err(Error::conflict(
+                "the zone has open conflicts, which only eventual mode keeps; run `nexus \
+                 conflicts`, dismiss or restore each, and change the mode again",
+            )
+            .with(OPEN_CONFLICTS, count)),
+        }
     }
 
     async fn copy_status(&self) -> Result<ZoneStatus> {
