@@ -1,9 +1,10 @@
 //! Applies a zone's consistency mode to its writes: it admits them unless the mode is being changed,
-//! and says in their responses how far they have been replicated.
+//! and says in their responses how far they have been replicated, or that they hold at this site only.
 
 use nexus_api::{
-    AcquireLock, AskSql, CollectGarbage, Consistency, ErasePath, ImportSkills, Merge, NextTask,
-    ReplicationLevel, RevokeKey, Right, RunRetention, StartJob, Verb,
+    AcquireLock, AddHook, AskSql, CollectGarbage, Consistency, ErasePath, Forget, ImportSkills,
+    Merge, NextTask, ReplicationLevel, RevokeKey, RevokePublicLink, Right, RunRetention, SetQuota,
+    StartJob, Verb,
 };
 use nexus_dispatch::requests::{ExportArchive, Raw};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
@@ -14,6 +15,15 @@ use tokio::time::timeout;
 
 use crate::ServedZone;
 use crate::member::HOLD_MAX;
+
+/// A warning names this many sites, so that it fits into a header.
+const SITES_NAMED_MAX: usize = 16;
+
+/// A change in an eventual zone that does not reach its other sites.
+pub(crate) struct LocalChange {
+    zone: ServedZone,
+    advice: &'static str,
+}
 
 /// A write in progress.
 pub(crate) struct AdmittedWrite {
@@ -49,7 +59,42 @@ fn is_query(request: &AnyRequest) -> bool {
         || request.get().is_some_and(|it: &StartJob| it.dry_run)
 }
 
+/// Says what to do at the other sites of an eventual zone, if a request does not reach them. The commands
+/// have no backticks, because the command line would add the options that select this site.
+fn advice_for_other_sites(request: &AnyRequest) -> Option<&'static str> {
+    if request.get::<RevokeKey>().is_some() {
+        Some(
+            "if the key is from before the zone became eventual, it still works there, so run 'nexus keys revoke' at each",
+        )
+    } else if request.get::<RevokePublicLink>().is_some() {
+        Some(
+            "if the link is from before the zone became eventual, it still works there, so run 'nexus links revoke' at each",
+        )
+    } else if request.get::<Forget>().is_some() {
+        Some(
+            "they only delete the memory and keep its history, so run 'nexus erase' on its path at each",
+        )
+    } else if request.get::<AddHook>().is_some() {
+        Some("changes that are made there bypass the hook, so run 'nexus hooks add' at each")
+    } else if request.get::<SetQuota>().is_some() {
+        Some("each site has its own quotas, so run 'nexus quotas set' at each")
+    } else {
+        None
+    }
+}
+
 impl ServedZone {
+    /// Returns `None` unless the zone is eventual, and the request takes effect at this site only.
+    pub(crate) fn local_change(&self, request: &AnyRequest) -> Option<LocalChange> {
+        if self.mode() != Consistency::Eventual {
+            return None;
+        }
+        advice_for_other_sites(request).map(|advice| LocalChange {
+            zone: self.clone(),
+            advice,
+        })
+    }
+
     pub(crate) fn mode(&self) -> Consistency {
         let state = self.services.federation.as_ref();
         state.map_or(Consistency::Strong, |it| it.mode(&self.services.mechanisms))
@@ -103,6 +148,23 @@ impl ServedZone {
             mode: self.mode(),
             is_query: is_query(request),
         }))
+    }
+}
+
+impl LocalChange {
+    /// Returns the warning for the response, unless the zone has no other sites.
+    pub(crate) async fn warning(self) -> Option<String> {
+        let site = self.zone.site().ok()?;
+        let names = match site.other_sites().await {
+            Ok(names) if names.is_empty() => return None,
+            Ok(names) if names.len() <= SITES_NAMED_MAX => names.join(", "),
+            // The change has been made, so the request must not fail.
+            _ => "see 'nexus zones status'".to_owned(),
+        };
+        Some(format!(
+            "this has not taken effect at the other sites of the eventual zone {} ({names}); {}",
+            self.zone.app.zone_id, self.advice
+        ))
     }
 }
 

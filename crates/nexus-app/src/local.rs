@@ -66,11 +66,16 @@ impl Dispatcher for Local {
             let write = served
                 .as_ref()
                 .map_or(Ok(None), |zone| zone.admit_write(&request))?;
+            let local = served.as_ref().and_then(|zone| zone.local_change(&request));
             let mut answer = cost
                 .charge(handler(Call { files, served }, request))
                 .await?;
             if let Some(write) = write {
                 write.finish(&mut answer);
+            }
+            if let Some(local) = local {
+                let warning = Box::pin(local.warning()).await;
+                answer.warnings.extend(warning);
             }
             Ok(answer)
         }))

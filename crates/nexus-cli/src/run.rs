@@ -13,6 +13,7 @@ pub async fn run(command: Command, mut app: App) -> Exit {
     match done.and(app.out.flush()) {
         Ok(()) => {
             crate::mounts::report_left_out(&app.left_out.take());
+            crate::report::warn_all(&app.left_out.take_warnings());
             app.exit
         }
         // The reader closed the pipe early, as `head` does, which is not a failure.

@@ -1,5 +1,5 @@
 //! Collects what a protocol reports beside its response: how far the changes have been replicated, and
-//! which mounts were left out.
+//! which mounts and sites were left out.
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,7 +14,7 @@ use crate::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, LeftOut};
 pub struct Notes {
     inner: Arc<dyn Dispatcher>,
     level: OnceLock<ReplicationLevel>,
-    /// The mount points whose zones a response did not include.
+    /// The mount points whose zones a response did not include, and its warnings.
     pub left_out: LeftOut,
 }
 
@@ -48,6 +48,7 @@ impl Dispatcher for Notes {
                 }
             });
             self.left_out.extend(answer.left_out.iter().cloned());
+            self.left_out.warn(answer.warnings.iter().cloned());
             Ok(answer)
         })
     }

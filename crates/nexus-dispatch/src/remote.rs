@@ -73,6 +73,7 @@ impl Dispatcher for Remote {
             let mut answer = request.send(client).await?;
             answer.replication = answer.replication.or(note.get().copied());
             answer.left_out = left_out.take();
+            answer.warnings = left_out.take_warnings();
             Ok(answer)
         })
     }

@@ -94,6 +94,8 @@ pub struct AnyAnswer {
     pub replication: Option<ReplicationLevel>,
     /// The mount points whose zones the response does not include.
     pub left_out: Vec<String>,
+    /// Sentences that name the other sites at which the change has not taken effect.
+    pub warnings: Vec<String>,
 }
 
 trait Body: Any + Send {
@@ -210,6 +212,7 @@ impl AnyAnswer {
             body: Box::new(answer),
             replication: None,
             left_out: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 

@@ -40,6 +40,11 @@ pub(crate) fn with_notes(
         let note = format!("[replication: {level}; other copies may not have this change yet]");
         result.content.push(ContentBlock::text(note));
     }
+    for warning in notes.left_out.take_warnings() {
+        result
+            .content
+            .push(ContentBlock::text(format!("[warning: {warning}]")));
+    }
     let left_out = notes.left_out.take();
     if !left_out.is_empty() {
         let note =

@@ -106,6 +106,7 @@ impl Router {
         }
         let mut answer = self.deliver_along_links(caller, request).await?;
         answer.left_out.extend(self.left_out.take());
+        answer.warnings.extend(self.left_out.take_warnings());
         answer.replication = answer.replication.or(self.replication.get().copied());
         Ok(answer)
     }
@@ -269,7 +270,8 @@ impl Router {
         self.body_of(answer)
     }
 
-    fn body_of<A: 'static>(&self, answer: AnyAnswer) -> A {
+    fn body_of<A: 'static>(&self, mut answer: AnyAnswer) -> A {
+        self.left_out.warn(std::mem::take(&mut answer.warnings));
         if let Some(level) = answer.replication {
             self.replication.get_or_init(|| level);
         }

@@ -81,6 +81,17 @@ impl Site {
         }
     }
 
+    /// Returns the names of the other sites that hold this zone.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if the root zone cannot be reached.
+    pub async fn other_sites(&self) -> Result<Vec<String>> {
+        let link = self.link(&self.state.name, SYNC);
+        let others = link.sites().await?.into_iter().filter(|it| !it.is_here);
+        Ok(others.map(|it| it.name).collect())
+    }
+
     fn link(&self, zone: &str, channel: u32) -> Arc<dyn SiteLink> {
         Arc::new(Link {
             home: self.node.downgrade(),
