@@ -77,6 +77,46 @@ fn a_fork_includes_nested_subzones_and_keeps_their_restrictions() {
 }
 
 #[test]
+fn a_merge_refuses_a_move_between_zones_that_would_lose_roles() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    all(
+        &admin,
+        "write -p /p/a/b/priv/f secret; write /p/a/one 1; write /p/a/plain 2; write -p /p/up/f 3",
+    );
+    all(
+        &admin,
+        "share /p/a/one --with bob; restrict /p/up; zones split /p/a",
+    );
+    all(
+        &admin,
+        "fork /p /f; --session s mv /f/a/b /f/b; restrict /p/a/b/priv",
+    );
+    refused(&admin, "merge /f", "path: /p/a/b/priv");
+    // The new file keeps the restricted directory out of the merge's removals.
+    ok(&admin, "write /p/a/b/priv/new secret");
+    refused(&admin, "merge /f --strategy ours", "has roles");
+    admin.fails(["ls", "/p/b"]);
+    all(&admin, "undo --session s; merge /f; mv /p/a/b /p/b");
+    bob.fails(["cat", "/p/b/priv/f"]);
+
+    all(&admin, "fork /p /file; mv /file/a/one /file/one");
+    refused(&admin, "merge /file", "path: /p/a/one");
+    all(&admin, "fork /p /down; mv /down/up /down/a/up");
+    refused(&admin, "merge /down", "path: /p/up");
+
+    all(
+        &admin,
+        "fork /p /ok; mv /ok/a/plain /ok/plain; rm /ok/up/f; merge /ok",
+    );
+    assert_eq!(ok(&admin, "cat /p/plain"), "2");
+    all(&admin, "rm /ok/a/one; write /ok/plain 4");
+    refused(&admin, "merge /ok", "delete the original too");
+    all(&admin, "rm /p/a/one; merge /ok");
+}
+
+#[test]
 fn a_split_strands_no_work_in_earlier_forks() {
     let home = Home::new();
     let node = home.start();

@@ -4,6 +4,7 @@
 //! the fork has inherited. Nothing is copied, and the roles on the originals apply in it, as in any run
 //! fork. A subfork is named after the reference of its mount, and is removed with it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nexus_api::crossing::{Outward, Rewriter};
@@ -18,6 +19,7 @@ use nexus_service_api::{Context, Principal, Revocation};
 use serde_json::Value;
 
 use crate::mounts::mapping::{Mapping, Side, rebase};
+use crate::mounts::names;
 use crate::mounts::space::Point;
 use crate::records::{MountRecord, Reference, ReferenceKind};
 use crate::site::Site;
@@ -26,6 +28,11 @@ use crate::transport::calls::{Call, encode};
 use crate::transport::claim::Claim;
 use crate::transport::messages::{ForkCall, SubforkMerge};
 use crate::transport::sent::{Proto, SentContext};
+
+const LOSES_ROLES: &str = "nothing was merged, because the fork removes a path that has roles or a \
+    restriction, and may have moved it to another zone, where it would arrive without them; if it was \
+    moved, undo that in the fork, merge, and then move the original with `nexus mv`; if it was deleted, \
+    delete the original too, and merge again";
 
 impl MountRecord {
     /// Returns whether the mount is the part of a fork that is stored in a subzone.
@@ -276,21 +283,30 @@ impl Site {
                  without the fence",
             ));
         }
-        let report = self.merge_each_zone(who, dry(&request)).await?;
+        let report = self.merge_each_zone(who, dry(&request), false).await?;
         if request.dry_run || report.conflicts.iter().any(|it| !it.resolved) {
             return Ok(report);
         }
+        if may_contain_move(&report) {
+            self.merge_each_zone(who, dry(&request), true).await?;
+        }
         let hint = "some zones may have been merged; merge again for the rest";
-        let merged = self.merge_each_zone(who, request).await;
+        let merged = self.merge_each_zone(who, request, false).await;
         merged.map_err(|error| error.with("hint", hint).outcome_unknown())
     }
 
-    /// Merges the subforks first, because the fork may move their targets.
-    async fn merge_each_zone(&self, who: &Context, mut request: Merge) -> Result<MergeReport> {
+    /// Merges the subforks first, because the fork may move their targets. With `keeps_roles`, a dry run
+    /// fails if it would remove an entry that has roles.
+    async fn merge_each_zone(
+        &self,
+        who: &Context,
+        mut request: Merge,
+        keeps_roles: bool,
+    ) -> Result<MergeReport> {
         let mut parts = Vec::new();
         for (subfork, target) in self.subforks_to_merge(who, &request).await? {
             parts.push(
-                self.merge_subfork(who, &subfork, &target, &mut request)
+                self.merge_subfork(who, &subfork, &target, &mut request, keeps_roles)
                     .await?,
             );
         }
@@ -300,6 +316,9 @@ impl Site {
                 "another writer caused a conflict during the merge",
             ));
         }
+        if keeps_roles {
+            self.check_keeps_roles(&report).await?;
+        }
         for part in parts {
             report.changes.extend(part.changes);
             report.conflicts.extend(part.conflicts);
@@ -307,6 +326,54 @@ impl Site {
         }
         report.changes.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(report)
+    }
+
+    /// Refuses a planned merge in this zone if the fork has removed an entry that has roles in the target.
+    async fn check_keeps_roles(&self, plan: &MergeReport) -> Result<()> {
+        let (state, removed) = (&self.state, removed_paths(plan));
+        if removed.is_empty() {
+            return Ok(());
+        }
+        let (files, mut seen) = (state.files(&Context::system()), BTreeSet::new());
+        let fork = files.stat(&plan.fork, nexus_fs::At::Latest).await?.ino;
+        let top = files.stat(&plan.into, nexus_fs::At::Latest).await?.ino;
+        for path in removed {
+            let entry = files.lstat(&path, nexus_fs::At::Latest).await?.ino;
+            let way = state.zone.places().way_to(entry.0).await?;
+            let mut chain = way.unwrap_or_default().1;
+            // A removed directory is not in the plan if the target has changed something in it.
+            while let Some(ino) = chain.pop() {
+                if ino == top.0 || !seen.insert(ino) {
+                    break;
+                }
+                if self.loses_roles(fork, Ino(ino)).await? {
+                    return Err(Error::conflict(LOSES_ROLES).with("path", path));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether an inode of a merge's target has roles, and is missing from the fork.
+    async fn loses_roles(&self, fork: Ino, ino: Ino) -> Result<bool> {
+        let (state, files) = (&self.state, self.state.files(&Context::system()));
+        // The target may be a fork too.
+        let mut inodes = vec![ino];
+        inodes.extend(files.inode_in_origin(ino).await?);
+        let mut has_roles = false;
+        for inode in inodes {
+            if let Some(copy) = files.inode_in_fork(fork, inode).await?
+                && state.path_of(copy.0).await?.is_some()
+            {
+                return Ok(false);
+            }
+            let roles = state
+                .shares
+                .roles_to_carry(inode.0, &|id| names::abroad(&state.name, id))
+                .await?;
+            has_roles |= !roles.is_empty();
+        }
+        Ok(has_roles)
     }
 
     pub(crate) async fn merge_here(&self, who: &Context, request: &Merge) -> Result<MergeReport> {
@@ -367,6 +434,7 @@ impl Site {
         subfork: &MountRecord,
         target: &Point,
         request: &mut Merge,
+        keeps_roles: bool,
     ) -> Result<MergeReport> {
         let mut there = request.clone();
         there.fork.clone_from(&subfork.directory);
@@ -383,6 +451,7 @@ impl Site {
             claim: Claim::within_cluster(who, target, Right::Change).await?,
             who: SentContext(who.clone()),
             request: Proto(there),
+            keeps_roles,
         });
         let zone = subfork.label().ok_or_else(mount_ended)?;
         let merged = self
@@ -410,11 +479,14 @@ impl Site {
         };
         merge.claim.admit(&self.state, &both, &mut who).await?;
         self.check_last_merge(&who, &request).await?;
-        match self.merge_each_zone(&who, request.clone()).await {
+        match self
+            .merge_each_zone(&who, request.clone(), merge.keeps_roles)
+            .await
+        {
             // The caller needs no role in a subzone in which the fork changes nothing.
             Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => {
                 match self
-                    .merge_each_zone(&Context::system(), dry(&request))
+                    .merge_each_zone(&Context::system(), dry(&request), false)
                     .await
                 {
                     Ok(it)
@@ -430,6 +502,22 @@ impl Site {
             merged => merged,
         }
     }
+}
+
+/// Returns the paths of the target that the fork has removed, even if a conflict keeps them.
+fn removed_paths(plan: &MergeReport) -> Vec<String> {
+    let removed = plan.changes.iter().filter(|it| it.kind == "removed");
+    let kept = plan.conflicts.iter().filter(|it| it.kind == "changed");
+    let paths = removed.map(|it| it.path.clone());
+    paths.chain(kept.map(|it| it.path.clone())).collect()
+}
+
+/// Returns whether a merge both removes and writes. A move between the zones of a fork is a copy and a
+/// removal, often made by a client, and nothing records that the two belong together.
+fn may_contain_move(plan: &MergeReport) -> bool {
+    let mut kinds = plan.changes.iter().map(|it| it.kind.as_str());
+    kinds.any(|it| matches!(it, "added" | "taken" | "merged" | "marked"))
+        && !removed_paths(plan).is_empty()
 }
 
 fn dry(request: &Merge) -> Merge {

@@ -83,6 +83,9 @@ pub(crate) struct SubforkMerge {
     pub claim: Claim,
     pub who: SentContext,
     pub request: Proto<Merge>,
+    /// Whether this dry run fails if it would remove an entry that has roles.
+    #[serde(default)]
+    pub keeps_roles: bool,
 }
 
 /// A call about the mount that holds a reference.
