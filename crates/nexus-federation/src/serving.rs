@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use futures::future::OptionFuture;
 use nexus_api::{
-    CreateSnapshot, DeleteSnapshot, ErasePath, EraseReport, Forget, Restrict, Right, Rights, Share,
-    TRASH_DIRECTORY, Undo, Unshare, UpdateSnapshot,
+    CreateSnapshot, DeleteSnapshot, ErasePath, EraseReport, Forget, Restore, Restrict, Right,
+    Rights, Share, TRASH_DIRECTORY, Undo, Unshare, UpdateSnapshot,
 };
 use nexus_dispatch::requests::Watch;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_kernel::Error;
 
-use crate::mounts::ended::past_trees;
+use crate::mounts::ended::{not_restored, past_trees};
 use crate::mounts::gaps::RuleChange;
 use crate::mounts::itinerary::Itinerary;
 use crate::mounts::root_space::RootSpace;
@@ -72,7 +72,13 @@ impl Site {
         }
         Box::pin(async move {
             let ended = self.ended_mounts_in(&caller.context, trees).await?;
+            let restores = request.get::<Restore>().is_some();
             let mut answer = self.serve_with_mounts(caller, request).await?;
+            if restores {
+                answer
+                    .warnings
+                    .extend(ended.iter().map(|it| not_restored(it)));
+            }
             answer.left_out.extend(ended);
             Ok(answer)
         })

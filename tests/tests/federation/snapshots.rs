@@ -123,6 +123,14 @@ fn an_earlier_state_names_the_mounts_that_have_ended() {
     ] {
         assert_eq!(warnings(&cli, &line), "", "{line}");
     }
+
+    let said = warnings(&cli, "snapshots restore early");
+    assert!(
+        said.contains("`eng` has ended, and is not restored"),
+        "{said}"
+    );
+    all(&cli, "rm /co/eng; zones mount eng /co/eng");
+    assert_eq!(ok(&cli, "cat /co/eng/f"), "1");
 }
 
 #[test]

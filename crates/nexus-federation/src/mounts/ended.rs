@@ -49,6 +49,16 @@ pub(crate) fn past_trees(request: &AnyRequest) -> Vec<PastTree> {
     trees
 }
 
+/// Returns a restore's warning about an ended mount. It has only the name, because the paths in a warning
+/// are not translated at a mount.
+pub(crate) fn not_restored(path: &str) -> String {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    format!(
+        "the mount `{name}` has ended, and is not restored; before you use its path, remove the empty \
+         mount point with `nexus rm`, and mount the zone again with `nexus zones mount`"
+    )
+}
+
 impl Federation {
     /// Returns the mount points of the mounts that have ended, and wait for the release of their references.
     fn ending_mounts(&self) -> Vec<u64> {
