@@ -22,6 +22,7 @@ use report::{Report, item};
 
 mod ending;
 mod handover;
+mod keys;
 mod ledger;
 mod report;
 

@@ -120,9 +120,28 @@ fn offboarding_ends_and_hands_over_everything_of_one_person() {
         ok(&bob, line);
     }
     assert!(ok(&bob, "tasks next /jobs").ends_with('1'));
+    check_keys_for_others(
+        &node.cli_with(&ok(&admin, "keys create dee --rights admin")),
+        &admin,
+    );
     assert_says(&ok(&admin, "users offboard cy"), &["(first admin key)"]);
     check_log(&admin);
     check_last_administrator(&admin);
+}
+
+/// The valid keys that an administrator created for others are named, and no other keys are.
+fn check_keys_for_others(dee: &Cli, admin: &Cli) {
+    ok(dee, "keys create laptop --rights admin");
+    ok(dee, "keys create tablet --rights admin");
+    ok(admin, "keys revoke tablet");
+    for line in ["users offboard dee --dry-run", "users offboard dee"] {
+        let report = ok(admin, line);
+        assert_says(
+            &report,
+            &["(laptop) of user:laptop", "--zone root keys revoke"],
+        );
+        assert_eq!(report.matches("they created the").count(), 1, "{report}");
+    }
 }
 
 fn check_log(admin: &Cli) {
