@@ -160,6 +160,7 @@ fn a_backup_in_a_folder_restores_all_zones_with_keys_quotas_and_history() {
     node.kill();
     let refusal = node_fails(&home, &[], &["restore", folder.name()]);
     assert!(refusal.contains("never overwrites data"), "{refusal}");
+    assert!(!home.data().join("RESTORING").exists());
 
     let new = restored(&key, &[], &[folder.name()]);
     let node = new.start();
@@ -226,6 +227,15 @@ fn a_backup_that_breaks_off_is_none_and_a_restore_that_breaks_off_resumes() {
     assert!(refusal.contains("finish copying"), "{refusal}");
     assert!(!new.data().exists(), "a truncated backup changes nothing");
     fs::rename(&aside, rows).unwrap();
+
+    // The restore ends just before the folder becomes a data folder.
+    let draft = new.data().join("FORMAT.new");
+    fs::create_dir_all(&draft).unwrap();
+    fs::set_permissions(new.data(), fs::Permissions::from_mode(0o700)).unwrap();
+    node_fails(&new, &[], &["restore", folder.name()]);
+    fs::remove_dir(draft).unwrap();
+    let refusal = new.launch(&[]).wait_for_last_words(WAIT_MAX);
+    assert!(refusal.contains("was interrupted"), "{refusal}");
 
     // The restore is killed while it waits for a content of the second zone.
     let content = folder.content(&large(2));

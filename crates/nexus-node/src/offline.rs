@@ -9,7 +9,7 @@ use nexus_fs::Imported;
 use nexus_host::{ArchiveFile, Restore, Storage};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_platform::data_folder::{DataFolder, check_kind};
+use nexus_platform::data_folder::{DataFolder, check_kind, restoring};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::drivers;
@@ -167,9 +167,16 @@ impl Node {
         }
         let mut notes = Vec::new();
         config.object_cache.adopts |= restore.is_in_place;
-        let (_lock, storage) = lock(&config).await?;
+        let _lock = DataFolder::open_to_restore(&config.data)?;
+        let zones = match acquire(&config).await {
+            Ok(storage) => restore.run(&storage, &mut notes).await,
+            Err(error) => Err(error),
+        };
+        if zones.is_err() {
+            restoring::withdraw(&config.data)?;
+        }
         Ok(Restored {
-            zones: restore.run(&storage, &mut notes).await?,
+            zones: zones?,
             is_protected: restore.is_in_place && config.keeps_adopted,
             is_copy: restore.connections.is_copy,
             connections: restore.connections.names,
@@ -188,7 +195,8 @@ async fn import_file(
 ) -> Result<Imported> {
     let config = &checked(config)?;
     let archive = ArchiveFile::open(&import.archive, zone).await?;
-    let (_lock, storage) = lock(config).await?;
+    let _lock = DataFolder::open(&config.data)?;
+    let storage = acquire(config).await?;
     archive.import(&storage, import.anew, done).await
 }
 
@@ -204,12 +212,12 @@ fn checked(config: &Config) -> Result<Config> {
     }
 }
 
-/// Locks the data folder, and acquires the database if the zones are stored in one.
-async fn lock(config: &Config) -> Result<(DataFolder, Storage)> {
-    let (folder, mut storage) = (DataFolder::open(&config.data)?, storage(config));
+/// Acquires the database if the zones are stored in one. The caller holds the lock of the data folder.
+async fn acquire(config: &Config) -> Result<Storage> {
+    let mut storage = storage(config);
     check_kind(&config.data, is_database(&config.stores.metastore))?;
     if let Some(database) = nexus_backends::access::take(config).await? {
         storage.backend = database.backend;
     }
-    Ok((folder, storage))
+    Ok(storage)
 }

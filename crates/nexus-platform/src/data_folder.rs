@@ -54,7 +54,17 @@ impl DataFolder {
     /// contains unrelated files or other users can write to it, and `Corrupt` if its format cannot
     /// be read.
     pub fn open(path: &Path) -> Result<Self> {
-        Self::open_as(path, FORMAT)
+        Self::open_as(path, FORMAT, None)
+    }
+
+    /// Like [`open`](Self::open), but marks a new folder as that of an unfinished restore before it
+    /// becomes a data folder. If the restore is refused, call [`restoring::withdraw`].
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`open`](Self::open).
+    pub fn open_to_restore(path: &Path) -> Result<Self> {
+        Self::open_as(path, FORMAT, Some(restoring::BEGUN))
     }
 
     /// Like [`open`](Self::open), but for a folder that [belongs to a cluster
@@ -64,7 +74,7 @@ impl DataFolder {
     ///
     /// Returns the same errors as [`open`](Self::open).
     pub fn open_of_member(path: &Path) -> Result<Self> {
-        Self::open_as(path, MEMBER_FORMAT)
+        Self::open_as(path, MEMBER_FORMAT, None)
     }
 
     /// Returns whether the folder belongs to a cluster member.
@@ -82,14 +92,18 @@ impl DataFolder {
         write_format(&self.path, MEMBER_FORMAT)
     }
 
-    fn open_as(path: &Path, wanted: u32) -> Result<Self> {
+    fn open_as(path: &Path, wanted: u32, mark_if_new: Option<&str>) -> Result<Self> {
         make(path).map_err(|error| unusable(path, error))?;
         check_private(path)?;
         check_stranger(path)?;
         let lock = lock(path)?;
-        match read_format(path)? {
-            Some(format) => check_format(path, format, wanted)?,
-            None => write_format(path, FORMAT)?,
+        if let Some(format) = read_format(path)? {
+            check_format(path, format, wanted)?;
+        } else {
+            if mark_if_new.is_some() {
+                restoring::set_unfinished(path, mark_if_new)?;
+            }
+            write_format(path, FORMAT)?;
         }
         Ok(Self {
             path: path.to_owned(),
@@ -191,13 +205,20 @@ fn check_private(path: &Path) -> Result<()> {
 
 /// Rejects a folder that has no FORMAT file but contains unrelated files.
 fn check_stranger(path: &Path) -> Result<()> {
+    const EXPECTED: [&str; 5] = [
+        LOCK_FILE,
+        FORMAT_DRAFT,
+        restoring::UNFINISHED,
+        restoring::UNFINISHED_DRAFT,
+        // A new ext4 volume has this folder.
+        "lost+found",
+    ];
     if path.join(FORMAT_FILE).exists() {
         return Ok(());
     }
     for entry in fs::read_dir(path).map_err(|error| unusable(path, error))? {
         let name = entry.map_err(|error| unusable(path, error))?.file_name();
-        // A new ext4 volume has `lost+found`.
-        if name != LOCK_FILE && name != FORMAT_DRAFT && name != "lost+found" {
+        if !name.to_str().is_some_and(|name| EXPECTED.contains(&name)) {
             return Err(Error::invalid(
                 "this folder contains other files and is not a data folder; choose an \
                  empty or a new folder",

@@ -10,7 +10,10 @@ use super::unusable;
 use crate::folders::write_durably;
 
 /// The marker file, which exists while a restore is unfinished and identifies the backup.
-const UNFINISHED: &str = "RESTORING";
+pub(super) const UNFINISHED: &str = "RESTORING";
+pub(super) const UNFINISHED_DRAFT: &str = "RESTORING.new";
+/// The marker of a restore that has not yet checked that its stores are empty, and has filled none.
+pub(super) const BEGUN: &str = "begun\n";
 /// The marker file of a copy.
 const COPY: &str = "COPY";
 /// The marker of a repair.
@@ -18,7 +21,7 @@ pub(super) const REPAIR: &str = "repair\n";
 
 /// Rejects a data folder that contains a partially restored backup.
 pub fn check_finished(folder: &Path) -> Result<()> {
-    match unfinished(folder)? {
+    match read_marker(folder, UNFINISHED)? {
         None => Ok(()),
         Some(mark) if mark == REPAIR => Err(Error::conflict(
             "the repair into this data folder did not finish; remove the folder, and run \
@@ -34,7 +37,16 @@ pub fn check_finished(folder: &Path) -> Result<()> {
 
 /// Returns the marker of the backup that is being restored, if there is one.
 pub fn unfinished(folder: &Path) -> Result<Option<String>> {
-    read_marker(folder, UNFINISHED)
+    Ok(read_marker(folder, UNFINISHED)?.filter(|mark| mark != BEGUN))
+}
+
+/// Removes the marker of a restore that has failed before it wrote to any store. The caller holds the
+/// lock of the folder.
+pub fn withdraw(folder: &Path) -> Result<()> {
+    match read_marker(folder, UNFINISHED)? {
+        Some(mark) if mark == BEGUN => set_unfinished(folder, None),
+        _ => Ok(()),
+    }
 }
 
 /// If the folder holds a detached copy of a node, returns the stores that the copy has outside it.
