@@ -223,7 +223,10 @@ fn a_restored_zone_keeps_leavers_out_and_a_restored_node_lists_them() {
 
     ok(&admin, "zones destroy eng --confirm eng");
     ok(&admin, "users offboard ann");
-    ok(&admin, &restore);
+    let restored = admin.run(restore.split(' '));
+    let warnings = String::from_utf8_lossy(&restored.stderr);
+    assert!(restored.status.success(), "{warnings}");
+    assert_says(&warnings, &["--zone root users offboard ann --to USER"]);
     assert_eq!(statuses(), [401, 401, 401, 404]);
     ok(&eng, "users enable bob");
     assert_says(&ok(&eng, "users enable cy"), &["no password"]);

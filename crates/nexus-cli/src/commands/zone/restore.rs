@@ -1,8 +1,14 @@
 //! `nexus zones restore`: restores one zone into a running node, from an archive or a backup.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use futures::TryStreamExt;
-use nexus_api::{ImportZone, ListZones, RestoreReport, RestoreZone, StartImport, ask};
+use nexus_api::time::format_rfc3339;
+use nexus_api::{
+    ImportZone, ListUsers, ListZones, ROOT_ZONE, ReadLog, RestoreReport, RestoreZone, StartImport,
+    ask,
+};
 use nexus_backup::check_is_local;
 use nexus_client::{At, Client, Error, Result};
 use tokio_util::io::ReaderStream;
@@ -11,6 +17,7 @@ use super::{BUFFER_BYTES, open};
 use crate::app::App;
 use crate::commands::backup::{folder, show_reports};
 use crate::commands::jobs;
+use crate::format::shell_word;
 use crate::io::{io_error, is_standard};
 use crate::report;
 use crate::transfer::Progress;
@@ -75,6 +82,12 @@ impl Restore {
                  keys create NAME --rights admin`",
                 restored.zone
             ));
+        }
+        match Box::pin(handovers_to_repeat(&client, &restored)).await {
+            Ok(warnings) => report::warn_all(&warnings),
+            Err(error) => report::warn(&format!(
+                "repeat each `nexus users offboard NAME --to USER` since the backup; the users who left could not be listed: {error}"
+            )),
         }
         show_reports(app, &[restored], "restored")
     }
@@ -146,5 +159,55 @@ impl Restore {
         client
             .import_zone(ask!(ImportZone { name, replace }), Box::pin(archive))
             .await
+    }
+}
+
+/// Returns a warning for each user of the root zone or the restored zone who may have left since the
+/// backup. A restore keeps such users out, but makes them the owners of their files again.
+async fn handovers_to_repeat(client: &Client, restored: &RestoreReport) -> Result<Vec<String>> {
+    // An archive is only streamed to the node, so its last commit stands in for the time of the backup.
+    let last = ask!(ReadLog {
+        until: Some(At::revision(restored.revision)),
+        newest_first: true,
+        in_parts: true,
+        limit: Some(1),
+    });
+    let last = client
+        .in_zone(&restored.zone)?
+        .call(last)
+        .await?
+        .records
+        .pop();
+    let since: Option<At> = last.map(|record| format_rfc3339(record.time).into());
+    let mut warnings = Vec::new();
+    for zone in [ROOT_ZONE, restored.zone.as_str()] {
+        for name in disabled_since(&client.in_zone(zone)?, since.clone()).await? {
+            let name = shell_word(&name);
+            warnings.push(format!(
+                "{name} is locked out, and owns what they owned in the backup; if that was handed over \
+                 since, repeat `nexus --zone {zone} users offboard {name} --to USER`"
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
+/// Returns the disabled users whose accounts have changed since a point.
+async fn disabled_since(client: &Client, since: Option<At>) -> Result<BTreeSet<String>> {
+    let users = client.call(ListUsers::default()).await?.into_iter();
+    let disabled: BTreeSet<String> = users.filter(|it| it.disabled).map(|it| it.name).collect();
+    if disabled.is_empty() {
+        return Ok(disabled);
+    }
+    let operation = Some("users".to_owned());
+    let (mut request, mut changed) = (ask!(ReadLog { operation, since }), BTreeSet::new());
+    loop {
+        let page = client.call(request.clone()).await?;
+        let rows = page.records.into_iter().flat_map(|it| it.service_rows);
+        changed.extend(rows.map(|row| row.name).filter(|it| disabled.contains(it)));
+        request.cursor = page.next;
+        if request.cursor.is_none() {
+            return Ok(changed);
+        }
     }
 }
