@@ -332,6 +332,8 @@ fn a_check_names_the_files_of_a_damaged_backup_and_a_restore_brings_the_rest() {
     let partial = new.start();
     assert_filled(&partial.cli(), 1);
     assert_eq!(partial.cli_with(&tenant).ok(["cat", "/small"]), "second");
+    let risks = said(&partial.cli_with(&tenant).run(["doctor"]));
+    assert!(risks.contains("found damage"), "{risks}");
 }
 
 #[test]

@@ -32,6 +32,7 @@ mod task;
 mod undo;
 mod work;
 
+pub use damage::record_damage;
 pub(crate) use housekeeping::Scheduler;
 pub(crate) use import::{BACKUP, ImportRequest};
 pub(crate) use job_handle::JobHandle;

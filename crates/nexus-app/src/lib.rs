@@ -45,7 +45,7 @@ pub use app::{App, Limits, Services};
 pub use backups::{Backups, ServedZones};
 #[doc(hidden)]
 pub use cluster::{ClusterAdmin, ClusterChange};
-pub use jobs::Jobs;
+pub use jobs::{Jobs, record_damage};
 pub use local::Local;
 #[doc(hidden)]
 pub use nexus_federation::Itinerary;

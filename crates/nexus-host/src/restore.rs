@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_api::{BackupInfo, RestoreReport};
-use nexus_app::ASYNC;
+use nexus_app::{ASYNC, record_damage};
 use nexus_backup::{Contents, Manifest, ZoneBackup};
 use nexus_fs::Stores;
 use nexus_kernel::{ByteStream, Error, Kind, Result, Revision};
@@ -25,7 +25,7 @@ use crate::backend::OpenStores;
 use crate::backups::{Destination, Record, Scratch};
 use crate::connections::{Connections, check_bucket_is_empty};
 use crate::import::import_stream;
-use crate::storage::{OfflineRoot, Storage, open_bare};
+use crate::storage::{OfflineRoot, Storage, bare_parts, open_bare};
 
 /// The number of an archive's blocks that are read ahead of the import. Most have about 1 MiB.
 const BLOCKS_AHEAD: usize = 8;
@@ -221,6 +221,9 @@ impl Restore {
     async fn zone(&mut self, open: OpenStores, backup: &ZoneBackup) -> Result<RestoreReport> {
         let report = async {
             let report = self.fill(&open.stores, backup).await?;
+            if !report.problems.is_empty() {
+                note_damage(&open.stores, &backup.zone.name).await?;
+            }
             self.connections
                 .add(&open.stores, &backup.zone.name)
                 .await?;
@@ -308,6 +311,17 @@ async fn relist(
         all.push(listed.await?);
     }
     Ok(all)
+}
+
+/// Makes `nexus doctor` report the zone as damaged, until a verification finds it intact.
+#[compile_once]
+async fn note_damage(stores: &Stores, name: &str) -> Result<()> {
+    let zone = open_bare(stores, name).await?;
+    let KeyParts {
+        settings, clock, ..
+    } = bare_parts(&zone, name);
+    let noted = record_damage(&*settings, clock.now()).await;
+    zone.close().await.and(noted)
 }
 
 /// Makes a zone in a database strong, and says so if it was async.

@@ -12,6 +12,16 @@ use parking_lot::Mutex;
 
 const SETTING: &str = "verify/damage-found";
 
+/// Records damage in a zone that is not being served, as a verification at the time `found` would.
+///
+/// # Errors
+///
+/// Any error from the zone's storage.
+pub async fn record_damage(settings: &dyn Settings, found: Timestamp) -> Result<()> {
+    let value = Some(format_rfc3339(found).into());
+    settings.put(SETTING, value, Expect::Any).await.map(drop)
+}
+
 pub(super) struct Damage {
     settings: Arc<dyn Settings>,
     found: Mutex<Option<Timestamp>>,
