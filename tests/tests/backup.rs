@@ -406,8 +406,12 @@ fn only_administrators_of_the_root_zone_back_up_and_no_node_uses_anothers_folder
         400
     );
 
-    let refusal = other.start().cli().fails(["backup", folder.name()]);
+    let other = other.start();
+    let refusal = other.cli().fails(["backup", folder.name()]);
     assert!(refusal.contains("another node"), "{refusal}");
+    let restore = ["zone", "restore", "acme", "--from", folder.name()];
+    let report = said(&other.cli().run(restore));
+    assert!(report.contains("now work here too"), "{report}");
     let lock = fs::File::open(Path::new(folder.name()).join("backups/locks/folder")).unwrap();
     lock.lock().unwrap();
     let refusal = node

@@ -309,6 +309,11 @@ impl Backups for NodeBackups {
         let listed = zones.listed().await?;
         if !ask.foreign && listed.iter().any(|it| it.name == ask.name && !it.destroyed) {
             manifest.check_may_replace(self.origin)?;
+        } else if !ask.foreign && manifest.check_may_replace(self.origin).is_err() {
+            tracing::warn!(
+                zone = ask.name,
+                "the backup is from another node or cluster, whose keys for the zone will work here too; review them"
+            );
         }
         zones.note_backup(destination.repository.info(&manifest).id);
         let import = ask!(ImportZone {

@@ -83,4 +83,5 @@ fn assert_is_foreign_elsewhere(saved: &Path) {
     // The report names the mount of `lib`, a zone that this node lacks.
     let report = said(&other.run(restore.into_iter().chain(["--foreign"])));
     assert_eq!(other.ok(["cat", "/team/docs/f"]), "old", "{report}");
+    assert!(!report.contains("now work here"), "{report}");
 }

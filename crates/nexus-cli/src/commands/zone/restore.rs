@@ -64,7 +64,7 @@ impl Restore {
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("restoring");
         let replaces = self.replace;
-        let restored = Box::pin(self.restore(&client)).await;
+        let restored = Box::pin(self.restore(&client, &bar)).await;
         bar.end();
         let restored = restored?;
         if restored.secrets {
@@ -108,7 +108,7 @@ impl Restore {
         }))
     }
 
-    async fn restore(self, client: &Client) -> Result<RestoreReport> {
+    async fn restore(self, client: &Client, bar: &Progress) -> Result<RestoreReport> {
         let Self {
             name,
             source,
@@ -134,10 +134,14 @@ impl Restore {
             && let Some(backups) = folder::open(source.as_deref(), false).await?
         {
             let (manifest, how) = (backups.find(id).await?, ask!(ImportZone { replace }));
+            let origin = client.stat("/", At::default()).await?.created;
+            let refusal = manifest
+                .check_may_replace(origin)
+                .err()
+                .filter(|_| !foreign);
+            let is_unexpected = refusal.is_some();
             if replace
-                && !foreign
-                && let Err(refusal) =
-                    manifest.check_may_replace(client.stat("/", At::default()).await?.created)
+                && let Some(refusal) = refusal
                 && client
                     .call(ListZones::default())
                     .await?
@@ -146,7 +150,14 @@ impl Restore {
             {
                 return Err(refusal);
             }
-            return folder::send(client, &backups, manifest.zone(&name)?, how).await;
+            let restored = folder::send(client, &backups, manifest.zone(&name)?, how).await?;
+            if is_unexpected {
+                bar.aside(|| report::warn(&format!(
+                    "this backup is from another node or cluster, whose keys for the zone now work here \
+                     too; review `nexus --zone {name} keys list`"
+                )));
+            }
+            return Ok(restored);
         }
         let archive = ReaderStream::with_capacity(open(&path).await?, BUFFER_BYTES);
         check_is_local(source.as_deref().unwrap_or_default())?;
