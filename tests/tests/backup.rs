@@ -203,6 +203,12 @@ fn a_later_backup_stores_only_what_changed_and_pruning_frees_the_rest() {
     cli.ok(["backup", "prune", folder.name(), "--keep", "1"]);
     assert!(!folder.content(&large(2)).exists());
     cli.ok(["backup", "check", folder.name()]);
+
+    for manifest in fs::read_dir(Path::new(folder.name()).join("backups/manifests")).unwrap() {
+        fs::write(manifest.unwrap().path(), "{").unwrap();
+    }
+    let listed = cli.ok(["backup", "list", folder.name()]);
+    assert!(listed.starts_with("backup 3  damaged"), "{listed}");
 }
 
 #[test]
@@ -408,7 +414,9 @@ fn only_administrators_of_the_root_zone_back_up_and_no_node_uses_anothers_folder
 
     let other = other.start();
     let refusal = other.cli().fails(["backup", folder.name()]);
+    let advice = format!("backup prune '{}' --keep 0", folder.name());
     assert!(refusal.contains("another node"), "{refusal}");
+    assert!(refusal.contains(&advice), "{refusal}");
     let restore = ["zone", "restore", "acme", "--from", folder.name()];
     let report = said(&other.cli().run(restore));
     assert!(report.contains("now work here too"), "{report}");

@@ -282,17 +282,24 @@ impl Repository {
             match self.sound_manifest(key).await? {
                 None => {}
                 Some(manifest) if manifest.origin_ns == origin.0 => return Ok(Some(manifest)),
-                Some(_) => {
-                    return Err(Error::conflict(
-                        "this destination holds the backups of another node; choose another \
-                         destination or, only if that node is gone, restore them with \
-                         `nexus-node restore` or remove them with `nexus backup prune --keep 0`",
-                    )
-                    .with("destination", &self.name));
-                }
+                Some(_) => return Err(self.of_another_node()),
             }
         }
         Ok(None)
+    }
+
+    fn of_another_node(&self) -> Error {
+        // The commands take no URL for the node's own bucket.
+        let place = match is_url(&self.name) {
+            true => "[URL]".to_owned(),
+            false => format!("'{}'", self.name.replace('\'', r"'\''")),
+        };
+        Error::conflict(format!(
+            "this destination holds the backups of another node; choose another destination or, only \
+             if that node is gone and this one was not restored with --copy, restore them with \
+             `nexus-node restore {place}` or remove them with `nexus backup prune {place} --keep 0`"
+        ))
+        .with("destination", &self.name)
     }
 
     pub(crate) async fn exclusively<T: Send>(

@@ -289,6 +289,10 @@ fn show(app: &mut App, backups: &[BackupInfo]) -> Result<()> {
 }
 
 fn lines(backup: &BackupInfo, style: Style) -> Vec<String> {
+    // Only the number is known of a backup whose manifest is damaged.
+    if backup.zones == 0 && !backup.problems.is_empty() {
+        return with_problems(format!("backup {}  damaged", backup.id), &backup.problems);
+    }
     let first = format!(
         "backup {}  {}  {}, {} added{}",
         backup.id,

@@ -58,8 +58,12 @@ fn next_step(config: &Config) -> &'static str {
 }
 
 fn heading(backup: &BackupInfo) -> String {
-    let created = format_rfc3339(backup.created);
-    format!("backup {} of {created}\n", backup.id) + &indented(&backup.problems)
+    // Only the number is known of a backup whose manifest is damaged.
+    let state = match backup.zones {
+        0 => "is damaged".to_owned(),
+        _ => format!("of {}", format_rfc3339(backup.created)),
+    };
+    format!("backup {} {state}\n", backup.id) + &indented(&backup.problems)
 }
 
 fn text(done: &Restored, is_check: bool) -> String {
