@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use nexus_tests::{Cli, Home, Polling, Process, WAIT_MAX, binary};
+use nexus_tests::{Cli, Home, Node, Polling, Process, WAIT_MAX, binary};
 
 use super::{PASSWORD, add_ann};
 use crate::sharing::{key, ok, refused};
@@ -120,17 +120,16 @@ fn offboarding_ends_and_hands_over_everything_of_one_person() {
         ok(&bob, line);
     }
     assert!(ok(&bob, "tasks next /jobs").ends_with('1'));
-    check_keys_for_others(
-        &node.cli_with(&ok(&admin, "keys create dee --rights admin")),
-        &admin,
-    );
+    check_keys_for_others(&node);
     assert_says(&ok(&admin, "users offboard cy"), &["(first admin key)"]);
     check_log(&admin);
     check_last_administrator(&admin);
 }
 
 /// The valid keys that an administrator created for others are named, and no other keys are.
-fn check_keys_for_others(dee: &Cli, admin: &Cli) {
+fn check_keys_for_others(node: &Node) {
+    let admin = &node.cli();
+    let dee = &node.cli_with(&ok(admin, "keys create dee --rights admin"));
     ok(dee, "keys create laptop --rights admin");
     ok(dee, "keys create tablet --rights admin");
     ok(admin, "keys revoke tablet");

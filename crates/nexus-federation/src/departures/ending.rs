@@ -64,12 +64,7 @@ impl Site {
             let successor = successor.map(|it| names_here(&format!("user:{it}")).remove(0));
             self.hand_over_all(&who, &actors, successor.as_deref(), &mut report)
                 .await?;
-            // The person's own access has ended, so this must not make the zone count as unreached.
-            if let Err(error) = self.name_keys_created_by(&who, &actors, &mut report).await {
-                report.undecided(format!(
-                    "the keys that they created for others could not be listed: {error}"
-                ));
-            }
+            self.name_keys_created_by(&who, &actors, &mut report).await;
             if order.was_admin && order.is_in_tree && !is_home {
                 self.name_keys_from_split(&mut report)?;
             }

@@ -27,6 +27,20 @@ impl Site {
         who: &Context,
         actors: &BTreeSet<String>,
         report: &mut Report,
+    ) {
+        // The person's own access has ended, so this must not make the zone count as unreached.
+        if let Err(error) = self.search_keys(who, actors, report).await {
+            report.undecided(format!(
+                "the keys that they created for others could not be listed: {error}"
+            ));
+        }
+    }
+
+    async fn search_keys(
+        &self,
+        who: &Context,
+        actors: &BTreeSet<String>,
+        report: &mut Report,
     ) -> Result<()> {
         let (zone, mut cursor) = (&self.state.name, None::<String>);
         loop {
