@@ -414,7 +414,7 @@ fn only_administrators_of_the_root_zone_back_up_and_no_node_uses_anothers_folder
 
     let other = other.start();
     let refusal = other.cli().fails(["backup", folder.name()]);
-    let advice = format!("backup prune '{}' --keep 0", folder.name());
+    let advice = format!("backup prune {} --keep 0", folder.name());
     assert!(refusal.contains("another node"), "{refusal}");
     assert!(refusal.contains(&advice), "{refusal}");
     let restore = ["zone", "restore", "acme", "--from", folder.name()];

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use nexus_api::quoting::shell_word;
 use nexus_api::{BackupInfo, PrunedBackups};
 use nexus_archive::{BlobName, blob_named_by};
 use nexus_kernel::{Entry, Error, Kind, ObjectStore, Result, Timestamp};
@@ -292,7 +293,7 @@ impl Repository {
         // The commands take no URL for the node's own bucket.
         let place = match is_url(&self.name) {
             true => "[URL]".to_owned(),
-            false => format!("'{}'", self.name.replace('\'', r"'\''")),
+            false => shell_word(&self.name),
         };
         Error::conflict(format!(
             "this destination holds the backups of another node; choose another destination or, only \

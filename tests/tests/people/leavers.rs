@@ -127,7 +127,7 @@ fn offboarding_ends_and_hands_over_everything_of_one_person() {
 }
 
 /// The valid keys that an administrator created for others are named, and no other keys are.
-fn check_keys_for_others(node: &Node) {
+fn check_keys_for_others(node: &Node<'_>) {
     let admin = &node.cli();
     let dee = &node.cli_with(&ok(admin, "keys create dee --rights admin"));
     ok(dee, "keys create laptop --rights admin");
