@@ -18,6 +18,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::storage_refusal;
 
 mod counting;
+#[cfg(test)]
+mod tests;
 
 /// How long writes wait for the first count. Afterwards they are checked against its partial sum.
 const FIRST_COUNT_WITHIN: Duration = Duration::from_secs(5);
@@ -208,6 +210,8 @@ impl StorageMeter {
         store: Store,
         pages: impl Stream<Item = Result<(Bytes, u64)>> + Send,
     ) -> Result<()> {
+        // A count that was cancelled has left its partial sum.
+        self.state.lock().ledgers[store as usize].counting = Default::default();
         let counted = pages.try_for_each(|(last, bytes)| {
             let counting = &mut self.state.lock().ledgers[store as usize].counting;
             *counting = (last, counting.1 + bytes.cast_signed());
