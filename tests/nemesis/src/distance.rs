@@ -3,8 +3,13 @@
 //! Many kernels lack netem, so rules in each namespace divert the connections between two nodes
 //! through a proxy that delays them. The sites know each other by loopback URLs, and use no TLS.
 
+mod edit;
+mod rename;
+mod throughput;
+
 use std::fs::{self, File};
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -21,12 +26,15 @@ use crate::enclosure::FOLDER;
 use crate::http::JSON;
 use crate::load::noise;
 use crate::shell::{output, patiently, pause, within};
-use crate::{network, usage};
+use crate::{install, network, usage};
 
 const TIMEOUT_SECONDS: u32 = 1800;
-/// The ports of Raft, one for each shared zone, and that of rsync.
-const PORTS: [u16; 3] = [2030, 2031, 873];
+const SYNCTHING_PORT: u16 = 22000;
+/// The ports of Raft, one for each shared zone, and those of rsync and Syncthing.
+const PORTS: [u16; 4] = [2030, 2031, 873, SYNCTHING_PORT];
 const ROUNDS: usize = 5;
+const BATCH_FILES: usize = 1000;
+const BATCH_FILE_BYTES: usize = 128;
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Part {
@@ -40,6 +48,12 @@ enum Part {
     Large,
     /// A batch over two zones of a cluster, against one inside a zone.
     Batch,
+    /// What renaming a large directory costs the other site, against an empty directory.
+    Rename,
+    /// How soon an edit reaches a connected site, against Syncthing.
+    Edit,
+    /// Batched writes per second in eventual and async zones, against a zone with one site.
+    Throughput,
 }
 
 #[derive(clap::Args)]
@@ -50,24 +64,45 @@ pub(crate) struct Options {
     /// The round trip between the sites, in milliseconds.
     #[arg(long, default_value_t = 50)]
     delay: u64,
-    /// The number of small files.
-    #[arg(long, default_value_t = 10_000)]
-    files: usize,
+    /// The number of files. The default is 10,000 for small, and 100,000 for rename and throughput.
+    #[arg(long)]
+    files: Option<NonZeroUsize>,
     /// The size of the large file.
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u16).range(2..))]
     large_mib: u16,
 }
 
+impl Options {
+    fn includes(&self, part: Part) -> bool {
+        self.only.is_empty() || self.only.contains(&part)
+    }
+
+    fn files_or(&self, default: usize) -> usize {
+        self.files.map_or(default, NonZeroUsize::get)
+    }
+
+    /// Installs what the parts need. It must be called outside the namespaces.
+    pub(crate) fn install(&self) -> Result<()> {
+        if self.includes(Part::Edit) {
+            install::syncthing()?;
+        }
+        Ok(())
+    }
+}
+
 pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
     let parts = Part::value_variants()
         .iter()
-        .filter(|it| options.only.is_empty() || options.only.contains(it));
+        .filter(|it| options.includes(**it));
     for (first, part) in (1..).step_by(3).zip(parts) {
         let measure = match part {
             Part::Write => Pair::write,
             Part::Read => Pair::read,
             Part::Small => Pair::small,
             Part::Large => Pair::large,
+            Part::Rename => rename::measure,
+            Part::Edit => edit::measure,
+            Part::Throughput => throughput::measure,
             Part::Batch => {
                 batch(program, first)?;
                 continue;
@@ -81,10 +116,9 @@ pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
 }
 
 fn compare(what: &str, result: f64, baseline: f64) {
-    println!(
-        "{what}: {result:.2} / {baseline:.2} = {:.2}",
-        result / baseline
-    );
+    let ratio = result / baseline;
+    let digits = if ratio < 0.1 { 3 } else { 2 };
+    println!("{what}: {result:.2} / {baseline:.2} = {ratio:.digits$}");
 }
 
 fn seconds(work: impl FnOnce() -> Result<()>) -> Result<f64> {
@@ -107,10 +141,51 @@ fn medians<const N: usize>(
             }
         }
     }
-    Ok(times.map(|mut times| {
-        times.sort_by(f64::total_cmp);
-        times[times.len() / 2]
-    }))
+    Ok(times.map(median))
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+/// Returns when a change has arrived. Each pause is 1 ms or 2 % of the time so far, so that
+/// checking takes little from the work that is measured.
+fn poll(has_arrived: &mut dyn FnMut() -> Result<bool>) -> Result<()> {
+    let begin = Instant::now();
+    while !has_arrived()? {
+        ensure!(
+            begin.elapsed().as_secs() < u64::from(TIMEOUT_SECONDS),
+            "a change has not arrived after {TIMEOUT_SECONDS} s"
+        );
+        pause((begin.elapsed().as_millis() as u64 / 50).max(1));
+    }
+    Ok(())
+}
+
+/// Returns random printable characters.
+fn text(length: usize) -> Result<String> {
+    let bytes = noise(length)?;
+    Ok(bytes.iter().map(|it| char::from(b'0' + it % 43)).collect())
+}
+
+/// Returns the bodies of batches that create the files `0`, `1` and so on in a new directory.
+fn batches(directory: &str, files: usize) -> Result<Vec<String>> {
+    let mut bodies = Vec::new();
+    for first in (0..files).step_by(BATCH_FILES) {
+        let mut steps = Vec::new();
+        for number in first..files.min(first + BATCH_FILES) {
+            let (path, content) = (format!("{directory}/{number}"), text(BATCH_FILE_BYTES)?);
+            steps.push(json!({"op": "write", "path": path, "content": content, "parents": true}));
+        }
+        bodies.push(json!({"steps": steps}).to_string());
+    }
+    Ok(bodies)
+}
+
+fn send_batch(api: &mut Api, node: usize, body: &str) -> Result<()> {
+    let answer = api.send(node, "POST /api/v2/batch", &[JSON], body.as_bytes())?;
+    answer.success().map(drop).context("a batch failed")
 }
 
 /// Two single nodes, with a client for each.
@@ -278,13 +353,12 @@ impl Pair {
     fn small(&mut self, options: &Options) -> Result<()> {
         self.share("eventual")?;
         self.sites[1].stop(self.nodes[1])?;
-        let mut samples = Vec::new();
-        for directory in (0..options.files).step_by(100) {
+        let (files, mut samples) = (options.files_or(10_000), Vec::new());
+        for directory in (0..files).step_by(100) {
             fs::create_dir_all(format!("{FOLDER}/from/{directory}"))?;
             let mut steps = Vec::new();
-            for number in directory..options.files.min(directory + 100) {
-                let content =
-                    String::from_iter(noise(1024)?.iter().map(|it| char::from(b'0' + it % 43)));
+            for number in directory..files.min(directory + 100) {
+                let content = text(1024)?;
                 let file = format!("{directory}/{number}");
                 fs::write(format!("{FOLDER}/from/{file}"), &content)?;
                 steps.push(json!({"op": "write", "path": format!("/eventual/{file}"), "content": content, "parents": true}));
@@ -294,10 +368,7 @@ impl Pair {
         }
         let baseline = self.rsync()?;
         compare(
-            &format!(
-                "s to catch up with {} files of 1 KiB, against rsync",
-                options.files
-            ),
+            &format!("s to catch up with {files} files of 1 KiB, against rsync"),
             self.catch_up()?,
             baseline,
         );

@@ -1,4 +1,4 @@
-//! Finds the programs of the servers, and installs MinIO if it is missing.
+//! Finds the programs of the servers, and installs MinIO and Syncthing if they are missing.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use crate::shell::output;
 
 const MINIO_PACKAGE: &str = "minio-server=2025.01.20.14.49.07";
-const MINIO_FOLDER: &str = ".tools/minio";
+const SYNCTHING_PACKAGE: &str = "syncthing=2.0.15";
 
 pub(crate) struct Programs {
     /// The folder that contains `initdb`, `postgres` and `psql`.
@@ -50,16 +50,28 @@ fn postgres() -> Option<PathBuf> {
 }
 
 fn install_minio() -> Result<PathBuf> {
-    let folder = std::path::absolute(MINIO_FOLDER)?;
-    let program = folder.join("bin/minio");
+    install("minio", MINIO_PACKAGE).context(
+        "could not install MinIO; put micromamba on the PATH, or name the program with --minio",
+    )
+}
+
+/// The first call must be made outside the namespaces, where conda-forge is reachable.
+pub(crate) fn syncthing() -> Result<PathBuf> {
+    install("syncthing", SYNCTHING_PACKAGE).context(
+        "could not install Syncthing; put micromamba on the PATH, or choose other parts with --only",
+    )
+}
+
+/// Returns the path of a program, and installs its package into `.tools` if it is missing.
+fn install(name: &str, package: &str) -> Result<PathBuf> {
+    let folder = std::path::absolute(format!(".tools/{name}"))?;
+    let program = folder.join("bin").join(name);
     if !program.exists() {
-        eprintln!("installing {MINIO_PACKAGE} into {MINIO_FOLDER}");
+        eprintln!("installing {package} into .tools/{name}");
         let mut create = Command::new("micromamba");
         create.args(["create", "--quiet", "--yes", "--override-channels"]);
         create.args(["--channel", "conda-forge", "--prefix"]);
-        output(create.arg(folder).arg(MINIO_PACKAGE)).context(
-            "could not install MinIO; put micromamba on the PATH, or name the program with --minio",
-        )?;
+        output(create.arg(folder).arg(package))?;
     }
     Ok(program)
 }

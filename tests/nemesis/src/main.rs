@@ -87,7 +87,7 @@ enum Command {
     Nemesis(trial::Options),
     /// Check that busy zones are spread evenly, also after a node is added under load.
     Balance(balance::Options),
-    /// Upgrade a cluster of an earlier release under load, or with --mode database open its PostgreSQL store.
+    /// Upgrade an earlier release: a cluster under load, a PostgreSQL store, or one of two sites.
     Upgrade(upgrade::Options),
     /// Measure how capacity grows with nodes and zones.
     Scale(scale::Options),
@@ -149,6 +149,9 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
     let programs = programs.transpose()?;
     let on_disk = matches!(arguments.command, Command::Scale(_) | Command::Sites(_));
     if !arguments.enclosed {
+        if let Command::Sites(options) = &arguments.command {
+            options.install()?;
+        }
         let code = enclosure::start_again_inside();
         on_disk.then(enclosure::clear_real_disk).transpose()?;
         return code;
