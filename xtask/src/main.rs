@@ -190,7 +190,7 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Upgrade a cluster of an earlier release under load, and check that no request fails.
+    /// Upgrade a cluster or a site of an earlier release, and check that it keeps working.
     #[command(disable_help_flag = true)]
     Upgrade {
         /// Options such as `--from OLD_NODE`; `--help` lists them.

@@ -54,7 +54,7 @@ pub(crate) fn log(node: usize) -> PathBuf {
     PathBuf::from(enclosure::FOLDER).join(format!("{}.log", network::name(node)))
 }
 
-fn admin_key(output: &str) -> Result<String> {
+pub(crate) fn admin_key(output: &str) -> Result<String> {
     let key = output.lines().find_map(|it| it.strip_prefix("admin key: "));
     Ok(key.context("the node printed no admin key")?.to_owned())
 }

@@ -1,5 +1,9 @@
 //! Upgrades the nodes of an earlier release, and checks that no request fails and no write is lost.
 
+mod repository;
+mod site;
+mod sites;
+
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
@@ -23,6 +27,9 @@ pub(crate) struct Options {
     /// Upgrade the leader last instead of first.
     #[arg(long, conflicts_with = "mode")]
     leader_last: bool,
+    /// Instead, let a site of the earlier release share zones with a new one, and then upgrade it.
+    #[arg(long, conflicts_with_all = ["mode", "nodes", "zones", "rate", "leader_last"])]
+    sites: bool,
 }
 
 /// How long the clients work with each combination of versions.
@@ -37,6 +44,9 @@ pub(crate) fn run(
 ) -> Result<bool> {
     let old = options.from.canonicalize();
     let old = old.with_context(|| format!("could not find {}", options.from.display()))?;
+    if options.sites {
+        return sites::run(&old, &setup.program);
+    }
     let new = std::mem::replace(&mut setup.program, old);
     if let Some(servers) = servers {
         (setup.settings, setup.standalone) = (servers.new_database("upgrade")?, true);
