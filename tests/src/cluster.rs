@@ -51,11 +51,7 @@ impl Cluster {
         cluster.take(0).kill();
         cluster.start_with(0, environment);
         for _ in 1..nodes {
-            let token = run(&mut cluster.command(0, &["invite"]));
-            let new = cluster.add(Home::new());
-            run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
-            cluster.start_with(new, environment);
-            cluster.wait_until_up_to_date(0, new);
+            cluster.join_in(0, &[], environment);
         }
         cluster
     }
@@ -101,9 +97,24 @@ impl Cluster {
     /// Like [`on_database`](Self::on_database), with extra environment variables for the first start.
     #[must_use]
     pub fn on_database_with(url: &str, nodes: usize, environment: &[(&str, &str)]) -> Self {
+        Self::default().start_on_database(url, nodes, environment)
+    }
+
+    /// Like [`on_database_with`](Self::on_database_with), with members that can hold replicas of zones
+    /// that span sites.
+    #[must_use]
+    pub fn site_on_database(url: &str, nodes: usize, environment: &[(&str, &str)]) -> Self {
+        let site = Self {
+            is_site: true,
+            ..Self::default()
+        };
+        site.start_on_database(url, nodes, environment)
+    }
+
+    fn start_on_database(self, url: &str, nodes: usize, environment: &[(&str, &str)]) -> Self {
         let mut cluster = Self {
             database: Some(url.to_owned()),
-            ..Self::default()
+            ..self
         };
         for _ in 0..nodes {
             let node = cluster.add(Home::new());
@@ -188,6 +199,11 @@ impl Cluster {
     /// Like [`join`](Self::join), with extra options for `nexus-node cluster join`.
     #[track_caller]
     pub fn join_with(&mut self, by: usize, options: &[&str]) -> usize {
+        self.join_in(by, options, &[])
+    }
+
+    #[track_caller]
+    fn join_in(&mut self, by: usize, options: &[&str], environment: &[(&str, &str)]) -> usize {
         let (token, new) = (
             run(&mut self.command(by, &["invite"])),
             self.add(Home::new()),
@@ -195,7 +211,7 @@ impl Cluster {
         run(self
             .command(new, &["join", "--address", &self.address(new), &token])
             .args(options));
-        self.start(new);
+        self.start_with(new, environment);
         self.wait_until_up_to_date(by, new);
         new
     }

@@ -10,6 +10,7 @@ mod kills;
 mod large_directory;
 mod remote;
 mod sandboxes;
+mod sites;
 mod suites;
 mod system_files;
 mod together;

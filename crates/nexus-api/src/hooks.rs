@@ -19,6 +19,8 @@ operations! { "hooks":
         "list_hooks", Get "/api/v2/hooks", "Hooks/List", for_admins [Zone; FansOut];
     RemoveHook => Hook:
         "remove_hook", Delete "/api/v2/hooks/{name}", "Hooks/Remove", for_admins [Zone; FansOut];
+    ApproveAutomation => SiteApproval:
+        "approve_automation", Post "/api/v2/automation/approve", "Hooks/Approve", for_admins [Zone; Stays];
     EnablePlugin => PluginInfo:
         "enable_plugin", Post "/api/v2/plugins", "Plugins/Enable", for_admins [Zone; Follows];
     ListPlugins => Vec<PluginInfo>:
@@ -52,6 +54,45 @@ pub enum HookFailure {
     Refuse,
     /// The operation proceeds.
     Allow,
+}
+
+/// A kind of automation that a site can approve.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+pub enum AutomationKind {
+    /// A hook.
+    #[default]
+    Hook,
+    /// A webhook.
+    Webhook,
+    /// An enabled workflow.
+    Workflow,
+}
+
+impl AutomationKind {
+    /// Returns the command that approves a definition of this kind.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn approving_command(self) -> &'static str {
+        match self {
+            Self::Hook => "nexus hooks approve NAME",
+            Self::Webhook => "nexus webhooks approve NAME",
+            Self::Workflow => "nexus workflows allow PATH",
+        }
+    }
+}
+
+/// A hook, webhook or workflow that this site has approved.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct SiteApproval {
+    /// The name, or the path of a workflow.
+    pub name: String,
+    /// The URL or program that is called, or the etag of the workflow's text.
+    pub target: String,
+    /// The secret that signs this site's requests to the URL.
+    pub secret: Option<String>,
 }
 
 /// A handler that is called before or after operations.
@@ -173,6 +214,21 @@ pub struct ListHooks {}
 pub struct RemoveHook {
     /// The name of the hook.
     pub name: String,
+}
+
+/// Let this site run a hook, webhook or workflow of a zone that has several sites.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ApproveAutomation {
+    /// The kind of definition.
+    #[serde(default)]
+    pub kind: AutomationKind,
+    /// The name, or the path of a workflow.
+    pub name: String,
+    /// Fail unless this URL or program is called, or the workflow's text has this etag. A user name
+    /// and password in the URL are used by this site only.
+    pub if_match: Option<String>,
 }
 
 /// Enable the plugin in a directory of the zone, using its current files.

@@ -124,8 +124,8 @@ pub struct Lease {
     pub resource: String,
     /// The current path of the resource. Absent for a `name:` lock and for a deleted file.
     pub path: Option<String>,
-    /// The fencing token, which is the revision of the commit that granted the lease. Later leases
-    /// on the same lock have larger tokens.
+    /// The fencing token, which is based on the revision of the commit that granted the lease. Later
+    /// leases on the same lock have larger tokens.
     pub token: u64,
     /// The lock mode, which determines who else may hold the lock at the same time.
     #[serde(flatten)]

@@ -198,9 +198,11 @@ pub struct Replicated {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ShareReplica {
-    /// The mount point of a whole zone, or `/zone:NAME`.
+    /// The mount point of a zone, or `/zone:NAME`. Any other directory is first split off as a zone
+    /// with the directory's name.
     pub path: String,
-    /// The name that the invited site gets. By default, that site chooses it.
+    /// The name that the invited site gets. By default, that site chooses it. A peer of the root zone
+    /// with this name can join without being sent the invitation.
     pub peer: Option<String>,
     /// The name of this site, if the zone has no other sites yet. Defaults to `origin`.
     pub known_as: Option<String>,
@@ -247,7 +249,7 @@ impl std::fmt::Debug for ReplicaInvitation {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct JoinReplica {
-    /// The invitation.
+    /// The invitation, or `PEER:/PATH` for one that a peer of the root zone has made for this site.
     pub invitation: String,
     /// The path of the mount point, which must not exist yet. Without it, the copy is not mounted.
     pub path: Option<String>,

@@ -131,7 +131,7 @@ impl Services {
         offered(
             self.automation.as_deref(),
             "workflows, webhooks and hooks are not available on this server; run a node \
-             to use them, and `nexus zones leave` if the zone has had replicas at other sites",
+             to use them",
         )
     }
 

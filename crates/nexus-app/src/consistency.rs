@@ -1,13 +1,15 @@
 //! Applies a zone's consistency mode to its writes: it admits them unless the mode is being changed,
-//! and says in their responses how far they have been replicated, or that they hold at this site only.
+//! and says in their responses how far they have been replicated, and at which sites they do not hold.
 
 use nexus_api::{
-    AcquireLock, AddHook, AskSql, CollectGarbage, Consistency, ErasePath, Forget, ImportSkills,
-    Merge, NextTask, ReplicationLevel, RevokeKey, RevokePublicLink, Right, RunRetention, SetQuota,
-    StartJob, Verb,
+    AcquireLock, AddHook, AskSql, CollectGarbage, Consistency, DeleteUser, ErasePath, Forget,
+    ImportSkills, Merge, NextTask, OffboardUser, RemoveAgent, RemoveHook, ReplicationLevel,
+    RevokeKey, RevokePublicLink, Right, RunRetention, SetPassword, SetQuota, StartJob,
+    SuspendAgent, UpdateKey, UpdateUser, Verb,
 };
 use nexus_dispatch::requests::{ExportArchive, Raw};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
+use nexus_federation::mechanisms::{RuleKind, Unconfirmed};
 use nexus_kernel::Result;
 use nexus_proto::v1;
 use tokio::sync::OwnedRwLockReadGuard;
@@ -16,13 +18,27 @@ use tokio::time::timeout;
 use crate::ServedZone;
 use crate::member::HOLD_MAX;
 
-/// A warning names this many sites, so that it fits into a header.
+/// The warnings name this many sites and failures, so that they fit into a header.
 const SITES_NAMED_MAX: usize = 16;
+const FAILURES_NAMED_MAX: usize = 2;
 
-/// A change in an eventual zone that does not reach its other sites.
-pub(crate) struct LocalChange {
+/// A change that is meant to hold at all sites of its zone.
+pub(crate) struct SharedChange {
     zone: ServedZone,
-    advice: &'static str,
+    kind: RuleKind,
+    /// The command that makes the change at another site.
+    command: &'static str,
+    /// The name of a new hook, which each site must approve.
+    hook: Option<String>,
+    /// Whether the change gives access back, which no other site accepts.
+    lifts: bool,
+}
+
+/// Sentences about the sites that have not confirmed some rules.
+#[derive(Default)]
+pub(crate) struct Gaps {
+    pub pending: Vec<String>,
+    pub failed: Vec<String>,
 }
 
 /// A write in progress.
@@ -59,40 +75,104 @@ fn is_query(request: &AnyRequest) -> bool {
         || request.get().is_some_and(|it: &StartJob| it.dry_run)
 }
 
-/// Says what to do at the other sites of an eventual zone, if a request does not reach them. The commands
-/// have no backticks, because the command line would add the options that select this site.
-fn advice_for_other_sites(request: &AnyRequest) -> Option<&'static str> {
-    if request.get::<RevokeKey>().is_some() {
-        Some(
-            "if the key is from before the zone became eventual, it still works there, so run 'nexus keys revoke' at each",
-        )
+/// Returns the kind of rule that a request waits for, and its command. A change that is made in any other
+/// way travels too. An erasure names the sites in its report.
+fn rule_of(request: &AnyRequest) -> Option<(RuleKind, &'static str)> {
+    let ends_access = request.get::<UpdateUser>().is_some()
+        || request.get::<DeleteUser>().is_some()
+        || request.get::<SetPassword>().is_some()
+        || request.get().is_some_and(|it: &OffboardUser| !it.dry_run);
+    Some(if request.get::<RevokeKey>().is_some() {
+        (RuleKind::Revocation, "nexus keys revoke")
+    } else if request.get::<UpdateKey>().is_some() {
+        (RuleKind::Revocation, "nexus keys")
     } else if request.get::<RevokePublicLink>().is_some() {
-        Some(
-            "if the link is from before the zone became eventual, it still works there, so run 'nexus links revoke' at each",
-        )
+        (RuleKind::Revocation, "nexus links revoke")
+    } else if ends_access {
+        (RuleKind::Revocation, "nexus users")
+    } else if request.get::<SuspendAgent>().is_some() || request.get::<RemoveAgent>().is_some() {
+        (RuleKind::Revocation, "nexus agents")
     } else if request.get::<Forget>().is_some() {
-        Some(
-            "they only delete the memory and keep its history, so run 'nexus erase' on its path at each",
-        )
+        (RuleKind::Erasure, "nexus erase")
     } else if request.get::<AddHook>().is_some() {
-        Some("changes that are made there bypass the hook, so run 'nexus hooks add' at each")
+        (RuleKind::Hook, "nexus hooks add")
+    } else if request.get::<RemoveHook>().is_some() {
+        (RuleKind::Hook, "nexus hooks remove")
     } else if request.get::<SetQuota>().is_some() {
-        Some("each site has its own quotas, so run 'nexus quotas set' at each")
+        (RuleKind::Quota, "nexus quotas")
     } else {
-        None
+        return None;
+    })
+}
+
+fn listed(sites: &[String]) -> String {
+    match sites.len() {
+        ..=SITES_NAMED_MAX => sites.join(", "),
+        _ => "see 'nexus zones status'".to_owned(),
     }
 }
 
 impl ServedZone {
-    /// Returns `None` unless the zone is eventual, and the request takes effect at this site only.
-    pub(crate) fn local_change(&self, request: &AnyRequest) -> Option<LocalChange> {
-        if self.mode() != Consistency::Eventual {
+    /// Returns `None` unless the response to a request may have to name other sites.
+    pub(crate) fn shared_change(&self, request: &AnyRequest) -> Option<SharedChange> {
+        let hook = request.get::<AddHook>().map(|it| it.name.clone());
+        if self.is_root() || self.mode() != Consistency::Eventual {
             return None;
         }
-        advice_for_other_sites(request).map(|advice| LocalChange {
+        let lifts = request
+            .get()
+            .is_some_and(|it: &UpdateUser| it.disabled == Some(false))
+            || request.get().is_some_and(|it: &SuspendAgent| it.lift);
+        rule_of(request).map(|(kind, command)| SharedChange {
             zone: self.clone(),
-            advice,
+            kind,
+            command,
+            hook,
+            lifts,
         })
+    }
+
+    /// Waits briefly for the other sites of an eventual zone to confirm the rules of a kind. The change has
+    /// been made, so this cannot fail. The commands have no backticks, because the command line would add
+    /// the options that select this site.
+    pub(crate) async fn unconfirmed(&self, kind: RuleKind, command: &str) -> Gaps {
+        let (zone, mut gaps) = (&self.app.zone_id, Gaps::default());
+        let synchroniser = self.services.mechanisms.synchroniser.as_deref();
+        let Some(synchroniser) = synchroniser.filter(|it| it.is_enabled()) else {
+            return gaps;
+        };
+        let sites = synchroniser.confirm(kind).await.unwrap_or_else(|error| {
+            gaps.failed.push(format!(
+                "the other sites of the eventual zone {zone} have not been told of this yet: {error}; \
+                 see 'nexus zones status'"
+            ));
+            Vec::new()
+        });
+        let (mut waiting, mut outdated) = (Vec::new(), Vec::new());
+        for (site, why) in sites {
+            match why {
+                Unconfirmed::Waiting => waiting.push(site),
+                Unconfirmed::Outdated => outdated.push(site),
+                Unconfirmed::Failed(why) => gaps.failed.push(format!(
+                    "site {site} of the eventual zone {zone} has not applied this completely: {why}"
+                )),
+            }
+        }
+        if !waiting.is_empty() {
+            gaps.pending.push(format!(
+                "some sites of the eventual zone {zone} ({}) have not confirmed this; each applies it \
+                 when it is reached, and 'nexus zones wait' waits for that",
+                listed(&waiting)
+            ));
+        }
+        if !outdated.is_empty() {
+            gaps.pending.push(format!(
+                "some sites of the eventual zone {zone} ({}) run a version that does not receive this; \
+                 upgrade them, or repeat it there with '{command}'",
+                listed(&outdated)
+            ));
+        }
+        gaps
     }
 
     pub(crate) fn mode(&self) -> Consistency {
@@ -126,6 +206,12 @@ impl ServedZone {
 
     /// Returns `None` for a request to which the mode does not apply.
     pub(crate) fn admit_write(&self, request: &AnyRequest) -> Result<Option<AdmittedWrite>> {
+        if request.get::<RevokeKey>().is_some()
+            && self.is_changing_mode(&self.app.zone_id)
+            && let Some(own) = &self.services.federation
+        {
+            own.check_not_superseded()?;
+        }
         if self.is_root() || !is_write(request) {
             return Ok(None);
         }
@@ -151,20 +237,36 @@ impl ServedZone {
     }
 }
 
-impl LocalChange {
-    /// Returns the warning for the response, unless the zone has no other sites.
-    pub(crate) async fn warning(self) -> Option<String> {
-        let site = self.zone.site().ok()?;
-        let names = match site.other_sites().await {
-            Ok(names) if names.is_empty() => return None,
-            Ok(names) if names.len() <= SITES_NAMED_MAX => names.join(", "),
-            // The change has been made, so the request must not fail.
-            _ => "see 'nexus zones status'".to_owned(),
+impl SharedChange {
+    /// Returns the warnings for the response, which name the sites at which the change does not hold.
+    pub(crate) async fn warnings(self) -> Vec<String> {
+        let gaps = self.zone.unconfirmed(self.kind, self.command).await;
+        let mut warnings = gaps.pending;
+        warnings.extend(gaps.failed.into_iter().take(FAILURES_NAMED_MAX));
+        let advice = match &self.hook {
+            Some(name) => format!(
+                "do not enforce the hook until their administrator runs 'nexus hooks approve {name}'"
+            ),
+            None if self.lifts => format!(
+                "keep any restriction that they have, so lift it at each with '{}'",
+                self.command
+            ),
+            None => return warnings,
         };
-        Some(format!(
-            "this has not taken effect at the other sites of the eventual zone {} ({names}); {}",
-            self.zone.app.zone_id, self.advice
-        ))
+        let Ok(site) = self.zone.site() else {
+            return warnings;
+        };
+        let names = match site.other_sites().await {
+            Ok(names) if names.is_empty() => return warnings,
+            Ok(names) => listed(&names),
+            // The change has been made, so the request must not fail.
+            Err(_) => "if it has any".to_owned(),
+        };
+        let zone = &self.zone.app.zone_id;
+        warnings.push(format!(
+            "the other sites of the zone {zone} ({names}) {advice}"
+        ));
+        warnings
     }
 }
 

@@ -138,7 +138,13 @@ impl ServedZone {
         };
         let name = request.name.clone();
         let destroy = async { zones.destroy(who.clone(), request).await };
-        site.destroy_unreferenced(&name, destroy).await
+        let destroyed = site.destroy_unreferenced(&name, destroy).await?;
+        if let Some(automation) = &root.services.automation
+            && let Err(error) = automation.forget_zone(&name).await
+        {
+            tracing::warn!(%error, zone = name, "cannot delete the approvals of a destroyed zone");
+        }
+        Ok(destroyed)
     }
 }
 
@@ -329,6 +335,14 @@ impl Node for Neighbours {
         crate::hooks::answer(&self.zone, from, message).await
     }
 
+    async fn answer_automation(
+        &self,
+        zone: &str,
+        message: serde_json::Value,
+    ) -> Result<serde_json::Value> {
+        self.zone.services.automation()?.answer(zone, message).await
+    }
+
     fn wake_automation(&self, changed: String) -> bool {
         let automation = self.zone.services.automation.as_ref();
         automation.is_some_and(|it| it.wake(changed))
@@ -371,6 +385,10 @@ impl Node for Neighbours {
     fn downgrade(&self) -> WeakSite {
         let zone = self.zone.downgrade();
         Box::new(move || zone.upgrade()?.site().ok())
+    }
+
+    fn has_fuse_mounts(&self) -> bool {
+        !self.zone.handles.lockers.is_empty()
     }
 
     async fn close_files(&self) {

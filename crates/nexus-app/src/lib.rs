@@ -20,6 +20,7 @@ mod errors;
 mod federation;
 mod handles;
 mod health;
+mod homes;
 mod hooks;
 mod jobs;
 mod local;
@@ -31,6 +32,7 @@ mod operations;
 mod paging;
 mod reach;
 mod read_barrier;
+mod rules;
 mod sandboxes;
 mod served_zone;
 #[doc(hidden)]

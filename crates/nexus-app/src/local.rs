@@ -46,6 +46,15 @@ impl Local {
 
 impl Dispatcher for Local {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        match &self.served {
+            Some(zone) if zone.needs_home(caller, &request) => zone.through_home(caller, request),
+            _ => self.run(caller, request),
+        }
+    }
+}
+
+impl Local {
+    pub(crate) fn run<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
         let Some(handler) = TABLE.handler(&request) else {
             let error = Error::unsupported("this server does not support the operation");
             let error = error.with("operation", request.row.name);
@@ -66,16 +75,18 @@ impl Dispatcher for Local {
             let write = served
                 .as_ref()
                 .map_or(Ok(None), |zone| zone.admit_write(&request))?;
-            let local = served.as_ref().and_then(|zone| zone.local_change(&request));
+            let shared = served
+                .as_ref()
+                .and_then(|zone| zone.shared_change(&request));
             let mut answer = cost
                 .charge(handler(Call { files, served }, request))
                 .await?;
             if let Some(write) = write {
                 write.finish(&mut answer);
             }
-            if let Some(local) = local {
-                let warning = Box::pin(local.warning()).await;
-                answer.warnings.extend(warning);
+            if let Some(shared) = shared {
+                let warnings = Box::pin(shared.warnings()).await;
+                answer.warnings.extend(warnings);
             }
             Ok(answer)
         }))

@@ -202,6 +202,15 @@ impl MemberZones {
         entry.at.is_held && entry.at.leader == self.id
     }
 
+    /// Returns whether the zone with this id spans sites, if this member's table has it.
+    pub(crate) fn spans_sites(&self, id: &str) -> Option<bool> {
+        self.table.borrow().get(id).map(|it| it.zone.is_shared())
+    }
+
+    pub(crate) fn is_on_database(&self) -> bool {
+        self.policy.replicas == nexus_placement::Replicas::InDatabase
+    }
+
     pub(crate) fn held_zones(&self) -> Vec<String> {
         self.names_where(|it| self.holds(it))
     }

@@ -55,6 +55,7 @@ mod workspaces;
 mod zones;
 
 use changes::write_options;
+pub(crate) use erase::erase_derived;
 pub(crate) use keys::to_new_key;
 
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
@@ -94,6 +95,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     cluster::serve(&mut table);
     knowledge::serve(&mut table);
     sandboxes::serve(&mut table);
+    automation::serve_at_sites(&mut table);
     table
 });
 

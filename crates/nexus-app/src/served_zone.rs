@@ -229,6 +229,9 @@ impl ServedZone {
                 .hooks
                 .connect(Box::new(crate::hooks::ZoneHooks(self.downgrade())));
         }
+        if let Some(synchroniser) = &self.services.mechanisms.synchroniser {
+            synchroniser.keep_rules_with(Arc::new(crate::rules::ZoneRules(self.downgrade())));
+        }
         self.start_resolving_parts();
         if let Ok(site) = self.site() {
             site.attach_mechanisms();

@@ -14,6 +14,11 @@ use tokio::io::DuplexStream;
 /// of these can be repeated until the list of zones records it.
 #[async_trait]
 pub trait SiteGroups: Send + Sync + 'static {
+    /// Checks that the node's settings allow a group.
+    async fn check_node(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Checks that the node's settings and the zone's stores allow a group.
     async fn check(&self, zone: &ListedZone) -> Result<()>;
 
@@ -28,6 +33,16 @@ pub trait SiteGroups: Send + Sync + 'static {
 
     /// Returns this site's member, after starting it if necessary, or the reason why it has stopped.
     async fn member(&self, zone: &ListedZone) -> Result<Arc<dyn SiteMember>>;
+
+    /// In a cluster or on a database, returns whether this node has the replica with this id, even if
+    /// it has been detached.
+    fn has_copy(&self, id: &str) -> bool;
+
+    /// Returns the ids of all such replicas.
+    fn stored(&self) -> Vec<String>;
+
+    /// Stops the member of the replica with this id, and deletes its folder.
+    async fn discard(&self, id: &str) -> Result<()>;
 
     /// Waits for a connection from another site, and returns it with the name of its zone.
     async fn accept(&self) -> Option<(String, DuplexStream)>;
@@ -57,6 +72,10 @@ pub trait SiteMember: Send + Sync + 'static {
     /// Removes a site, if it is a member.
     async fn remove(&self, site: SiteId) -> Result<()>;
 
+    /// Begins to remove a site without a quorum, if it is the only other voter and there is no leader.
+    /// That site must have given up its member.
+    async fn evict(&self, site: SiteId) -> Result<()>;
+
     /// Describes the members, each named by its address.
     async fn copies(&self) -> Result<Vec<(SiteId, CopyStatus)>>;
 }
@@ -70,5 +89,10 @@ pub(crate) enum HolderCall {
     CatchUp,
     AwaitVote,
     Status,
+    /// On a database, the payload is the staged zone, and the response is not empty if it was filled.
     Return,
+    /// The payload is the zone's id. The response is empty if the member has that replica.
+    LacksCopy,
+    /// The payload is the zone's id.
+    Evict(SiteId),
 }

@@ -103,6 +103,19 @@ pub trait ZoneHost: Send + Sync + 'static {
         ))
     }
 
+    /// Like [`import`](Self::import), from the stores that this node's replica of a zone has left when it
+    /// was [detached](crate::site_groups::SiteGroups::detach).
+    #[doc(hidden)]
+    async fn import_detached(
+        &self,
+        _staged: &ListedZone,
+        _zone: &ListedZone,
+    ) -> Result<RestoreReport> {
+        Err(Error::unsupported(
+            "this server cannot copy a site's replica into its database",
+        ))
+    }
+
     /// Returns whether this node has staged stores with a partial import, which
     /// [`import`](Self::import) would resume.
     async fn can_resume_import(&self, _staged: &ListedZone) -> Result<bool> {

@@ -20,6 +20,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::sandbox_forks::Refusals;
+use crate::sites::Sites;
 use crate::waking::Waking;
 
 /// Returns the zone's dispatcher while the zone is open. A strong reference would form a cycle.
@@ -53,7 +54,12 @@ pub struct Dependencies {
     pub counts: Arc<Counts>,
     pub(crate) refusals: Arc<Refusals>,
     is_detached: bool,
-    /// These two are set only in each zone's own copy.
+    /// Whether other sites can write the zone's rows, or could in the past.
+    pub(crate) is_confined: bool,
+    /// Whether the zone's Raft group spans sites.
+    pub(crate) is_shared: bool,
+    /// These three are set only in each zone's own copy.
+    pub(crate) sites: OnceLock<Arc<Sites>>,
     pub(crate) tree: OnceLock<Arc<Tree>>,
     pub(crate) waking: OnceLock<Arc<Waking>>,
     clock: Arc<dyn Clock>,
@@ -77,6 +83,9 @@ impl Dependencies {
             counts: Arc::default(),
             refusals: Arc::default(),
             is_detached: false,
+            is_confined: false,
+            is_shared: false,
+            sites: OnceLock::new(),
             tree: OnceLock::new(),
             waking: OnceLock::new(),
             clock,
@@ -88,6 +97,15 @@ impl Dependencies {
     #[doc(hidden)]
     pub fn detach(&mut self) {
         (self.http, self.is_detached) = (Arc::new(DetachedHttp), true);
+    }
+
+    /// Takes away every way out of a zone whose rows other sites can write, or could in the past. Its
+    /// definitions then act only through the sites that approve them.
+    #[doc(hidden)]
+    pub fn confine(&mut self, is_shared: bool) {
+        (self.is_confined, self.is_shared) = (true, is_shared);
+        self.http = Arc::new(DetachedHttp);
+        (self.brokers, self.plugins, self.programs, self.model) = (None, None, None, None);
     }
 
     pub(crate) fn check_not_detached(&self, from: &str) -> Result<()> {
@@ -169,6 +187,13 @@ pub(crate) struct Owner {
 }
 
 impl ZoneContext {
+    pub(crate) fn sites(&self) -> &Sites {
+        self.means
+            .sites
+            .get()
+            .expect("it is set when automation opens")
+    }
+
     /// Returns the current time in nanoseconds, the unit of all stored times.
     pub(crate) fn now(&self) -> i64 {
         self.means.clock.now().0
@@ -221,13 +246,17 @@ impl ZoneContext {
     }
 
     pub(crate) fn files_of(&self, owner: &Owner) -> Result<Session> {
-        let bearer = self.people.bearer(&owner.voucher).ok_or_else(|| {
+        let mut bearer = self.people.bearer(&owner.voucher).ok_or_else(|| {
             Error::denied(
                 "the owner's API key or account is no longer valid; set this automation up \
                  again with a valid key",
             )
             .with("owner", &owner.actor)
         })?;
+        if self.means.is_shared {
+            // Any site may have named this owner, who must therefore not cross this site's mounts.
+            bearer = bearer.vouched_for_by_other_site();
+        }
         Ok(self.zone.session(Context::new(Arc::new(bearer))))
     }
 

@@ -97,6 +97,7 @@ impl Exporters {
     /// Creates an exporter. Fails if the broker cannot be reached.
     pub async fn create(&self, files: &Session, ask: CreateExporter) -> Result<Subscription> {
         files.check_administers().await?;
+        crate::sites::check_not_confined(&self.context, "exporters")?;
         check_label(Exporter::NOUN, &ask.name)?;
         let mut subscribed = SubscriptionSpec {
             id: self.context.random_id(),

@@ -1,7 +1,7 @@
 //! Registration of hooks, which are handlers that are called before or after file operations. This
 //! module adds, lists and removes hooks; [`table`] calls them.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::{AddHook, HookFailure, HookTime};
@@ -17,18 +17,22 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::context::ZoneContext;
 use crate::sealing::open_register;
 use crate::signing::Secret;
+use crate::sites::without_login;
 use crate::subscription::taken;
 
 mod endpoint;
 mod inherited;
 mod plugin_files;
 mod plugins;
+mod shared;
 mod table;
 
 use endpoint::Endpoint;
 pub use inherited::HookRelay;
-use inherited::{InheritedHooks, Relay};
+use inherited::InheritedHooks;
+pub(crate) use inherited::{Relay, SentCall, from_base64};
 use plugins::Installed;
+pub(crate) use shared::{check_target, is_url};
 use table::{Hook, Table, Target};
 
 const HOOKS_MAX: usize = 100;
@@ -52,6 +56,10 @@ pub(crate) struct HookRegistration {
     /// The mounted directory through which the hook was added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     entrance: Option<u64>,
+}
+
+fn too_many() -> Error {
+    Error::limit("a zone can have at most 100 hooks; remove one first")
 }
 
 fn entrance_of(files: &Session) -> Option<u64> {
@@ -88,10 +96,7 @@ impl Hooks {
     pub(crate) fn problems(&self) -> Vec<nexus_api::HealthProblem> {
         self.context
             .vault
-            .problems_of(&self.added, |it| match &it.endpoint {
-                Endpoint::Address { secret, .. } => Some(secret),
-                Endpoint::Program(_) => None,
-            })
+            .problems_of(&self.added, |it| it.endpoint.secret())
     }
 
     pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
@@ -104,7 +109,7 @@ impl Hooks {
             .await?,
             installed: Register::open(&*settings).await?,
             inherited: Register::open(&*settings).await?,
-            relay: Relay(Arc::new(OnceLock::new())),
+            relay: context.sites().relay.clone(),
             plugins: Mutex::default(),
             table,
             after_task: Mutex::new(Some(AbortOnDropHandle::new(tokio::spawn(after_task)))),
@@ -113,8 +118,10 @@ impl Hooks {
         for (name, added) in hooks.added.all().iter() {
             hooks.table.replace(name, vec![hooks.hook(name, added)?]);
         }
-        hooks.load_inherited()?;
-        hooks.load_plugins().await?;
+        if !context.means.is_confined {
+            hooks.load_inherited()?;
+            hooks.load_plugins().await?;
+        }
         context.zone.intercept(hooks.table.clone())?;
         Ok(hooks)
     }
@@ -156,8 +163,48 @@ impl Hooks {
     }
 
     fn hook(&self, name: &str, added: &HookRegistration) -> Result<Arc<Hook>> {
-        let target = Target::Endpoint(Arc::clone(&self.context), added.endpoint.clone());
+        let context = Arc::clone(&self.context);
+        let target = match added.awaiting(&context, name) {
+            Some(shared) => Target::Shared(context, shared),
+            None => Target::Endpoint(context, added.endpoint.clone()),
+        };
         Hook::new(name.to_owned(), added.rule.clone(), target)
+    }
+
+    /// Returns the endpoint of a new hook, and its secret. A hook that other sites will know gets its
+    /// secret from each site that approves it.
+    fn endpoint(
+        &self,
+        url: Option<String>,
+        program: Option<String>,
+    ) -> Result<(Endpoint, Option<Secret>)> {
+        let context = &*self.context;
+        let (target, has_url) = match (url, program) {
+            (Some(url), None) => (url.trim().to_owned(), true),
+            (None, Some(name)) => (name, false),
+            _ => {
+                return Err(Error::invalid(
+                    "a hook needs either a URL or a program; specify exactly one",
+                ));
+            }
+        };
+        if context.means.is_confined || context.sites().is_eventual() {
+            if has_url != is_url(&target) {
+                return Err(Error::invalid(
+                    "give a URL that begins with https:// or http://, or a program's file name",
+                ));
+            }
+            let (id, target) = (context.random_id(), without_login(&target));
+            return Ok((Endpoint::Shared { id, target }, None));
+        }
+        if !has_url {
+            endpoint::program(context, &target)?;
+            return Ok((Endpoint::Program(target), None));
+        }
+        context.means.http.check(&target)?;
+        let new = Secret::new(context);
+        let (secret, url) = (new.stored(context, &target), target);
+        Ok((Endpoint::Address { url, secret }, Some(new)))
     }
 
     /// Adds a hook. For a hook with a URL, the result includes the signing secret.
@@ -171,20 +218,7 @@ impl Hooks {
                 "a hook that is added through a mount must stay below it; give it absolute paths",
             ));
         }
-        let secret = ask.url.as_ref().map(|_| Secret::new(&self.context));
-        let endpoint = match (ask.url.zip(secret.as_ref()), ask.program) {
-            (Some((url, secret)), None) => Endpoint::Address {
-                url: url.trim().to_owned(),
-                secret: secret.stored(&self.context, url.trim()),
-            },
-            (None, Some(name)) => Endpoint::Program(name),
-            _ => {
-                return Err(Error::invalid(
-                    "a hook needs either a URL or a program; specify exactly one",
-                ));
-            }
-        };
-        endpoint.check(&self.context)?;
+        let (endpoint, secret) = self.endpoint(ask.url, ask.program)?;
         let rule = Rule {
             when: ask.when,
             actions: ask.actions,
@@ -193,6 +227,7 @@ impl Hooks {
             timeout: ask.timeout_ms.map_or(TIMEOUT, Duration::from_millis),
             on_failure: ask.on_failure,
         };
+        rule.check_enforceable(&self.context)?;
         let added = HookRegistration {
             rule,
             endpoint,
@@ -201,9 +236,7 @@ impl Hooks {
         let hook = self.hook(&ask.name, &added)?;
         let new = || match self.added.all() {
             all if all.contains_key(&ask.name) => Err(taken(HookRegistration::NOUN, &ask.name)),
-            all if all.len() >= HOOKS_MAX => Err(Error::limit(
-                "a zone can have at most 100 hooks; remove one first",
-            )),
+            all if all.len() >= HOOKS_MAX => Err(too_many()),
             _ => Ok(added),
         };
         let _alone = self.changing.lock().await;

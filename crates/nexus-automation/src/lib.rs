@@ -32,6 +32,7 @@ mod position;
 mod sandbox_forks;
 mod sealing;
 mod signing;
+mod sites;
 mod subscription;
 mod tree;
 mod waking;
@@ -47,6 +48,8 @@ pub use exporters::Exporters;
 pub use hooks::HookRelay;
 pub use hooks::Hooks;
 pub use nexus_api::WorkflowTool;
+#[doc(hidden)]
+pub use sites::{ApprovalRequest, OwnSite, SiteList, SiteRelay, without_login};
 pub use webhooks::Webhooks;
 pub use workflows::{Post, Ran, Sandbox, Workflows};
 
@@ -61,6 +64,8 @@ pub struct Automation {
     pub exporters: Exporters,
     /// The zone's hooks and plugins.
     pub hooks: Hooks,
+    /// Present in the root zone.
+    approvals: Option<sites::Approvals>,
 }
 
 #[compile_once]
@@ -73,8 +78,16 @@ impl Automation {
     /// Returns any error from the underlying stores.
     pub async fn open(context: ZoneContext) -> Result<Self> {
         let context = Arc::new(context);
+        let sites = Arc::new(sites::Sites::open(&context).await?);
+        context.means.sites.get_or_init(|| sites);
+        let (workflows, mut approvals) = (Workflows::open(&context).await?, None);
+        if context.name == nexus_api::ROOT_ZONE {
+            let steps = workflows::OutwardSteps::of(&workflows);
+            approvals = Some(sites::Approvals::open(&context, steps).await?);
+        }
         Ok(Self {
-            workflows: Workflows::open(&context).await?,
+            workflows,
+            approvals,
             webhooks: Webhooks::open(&context).await?,
             exporters: Exporters::open(&context).await?,
             hooks: Hooks::open(&context).await?,
@@ -94,7 +107,9 @@ impl Automation {
     /// Reports the webhooks, exporters and hooks whose master key the node lacks.
     #[must_use]
     pub fn problems(&self) -> Vec<nexus_api::HealthProblem> {
+        let approvals = self.approvals.as_ref().map(sites::Approvals::problems);
         [
+            approvals.unwrap_or_default(),
             self.webhooks.problems(),
             self.exporters.problems(),
             self.hooks.problems(),
@@ -141,7 +156,9 @@ impl Automation {
     pub fn start(&self, sandbox: Option<Arc<dyn Sandbox>>) {
         self.workflows.start(sandbox);
         self.webhooks.start();
-        self.exporters.start();
+        if !self.workflows.context.means.is_confined {
+            self.exporters.start();
+        }
     }
 
     /// Stops all automation without waiting for work to finish. Interrupted work resumes at the

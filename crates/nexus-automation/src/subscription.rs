@@ -20,6 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::context::{Owner, ZoneContext};
 use crate::mounts::{self, Mark, Marked, MountFeeds, Reading, Scope, Subscriber};
 use crate::position::{Position, open_feed};
+use crate::sites::{digest_of, without_login};
 use crate::tree::Author;
 use crate::workflows::causes_of;
 use crate::{causes, event};
@@ -85,9 +86,13 @@ impl SubscriptionSpec {
 
     /// Returns the URL without its user name and password.
     pub(crate) fn public_url(&self) -> String {
-        let (scheme, rest) = self.url.split_once("://").unwrap_or_default();
-        let user_end = rest[..rest.find('/').unwrap_or(rest.len())].rfind('@');
-        format!("{scheme}://{}", &rest[user_end.map_or(0, |at| at + 1)..])
+        without_login(&self.url)
+    }
+
+    /// Returns what a site approves in a webhook.
+    pub(crate) fn digest(&self) -> String {
+        let selection = (&self.paths, &self.kinds, &self.actor);
+        digest_of("webhook", &(&self.id, &self.url, selection))
     }
 
     pub(crate) fn to_api(&self, name: &str, status: Status) -> nexus_api::Subscription {

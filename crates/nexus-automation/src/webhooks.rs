@@ -23,8 +23,10 @@ use crate::subscription::{Status, SubscriptionSpec, Tasks, is_refusal, taken};
 
 mod delivery_log;
 mod sender;
+mod shared;
 
 use delivery_log::DeliveryLog;
+pub(crate) use shared::send_approved;
 
 const OF_ZONE_MAX: usize = 1_000;
 /// The maximum number of webhooks for an owner who is not an administrator.
@@ -35,7 +37,9 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 pub(crate) struct Webhook {
     #[serde(flatten)]
     of: SubscriptionSpec,
-    secret: StoredSecret,
+    /// `None` if the webhook is shared, so that each site that approves it has its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    secret: Option<StoredSecret>,
     /// The previous secret, and the time until which it is also used for signing.
     old_secret: Option<(StoredSecret, i64)>,
 }
@@ -44,17 +48,37 @@ impl Webhook {
     fn reseal(&mut self, context: &ZoneContext) -> bool {
         let old = self.old_secret.as_mut();
         let old = old.is_some_and(|(old, _)| old.reseal(&context.vault, &self.of.url));
-        self.secret.reseal(&context.vault, &self.of.url) || old
+        let secret = self.secret.as_mut();
+        secret.is_some_and(|it| it.reseal(&context.vault, &self.of.url)) || old
     }
 
     /// Returns the secrets that sign requests at the time `now`.
     fn secrets(&self, context: &ZoneContext, now: i64) -> Result<Vec<Secret>> {
         let old = self.old_secret.iter().filter(|(_, until)| now < *until);
-        let stored = std::iter::once(&self.secret).chain(old.map(|(secret, _)| secret));
+        let stored = self.secret.iter().chain(old.map(|(secret, _)| secret));
         stored
             .map(|stored| Secret::open(context, &self.of.url, stored))
             .collect()
     }
+}
+
+/// Returns a replaced secret with the time until which it still signs.
+pub(crate) fn retired(
+    context: &ZoneContext,
+    url: &str,
+    secret: Option<StoredSecret>,
+    overlap_seconds: Option<u64>,
+) -> Result<Option<(StoredSecret, i64)>> {
+    let overlap = overlap_seconds.unwrap_or(DAY_SECONDS);
+    if overlap > 30 * DAY_SECONDS {
+        return Err(Error::invalid(
+            "the overlap during which the old secret stays valid cannot exceed 30 days",
+        ));
+    }
+    let until = later(context.now(), Duration::from_secs(overlap));
+    // A secret whose master key is lost cannot sign, so it is dropped.
+    let secret = secret.filter(|it| it.open(&context.vault, url).is_ok());
+    Ok(secret.map(|it| (it, until)))
 }
 
 impl Registered for Webhook {
@@ -90,7 +114,7 @@ impl Webhooks {
     pub(crate) fn problems(&self) -> Vec<nexus_api::HealthProblem> {
         self.context
             .vault
-            .problems_of(&*self.all, |it| Some(&it.secret))
+            .problems_of(&*self.all, |it| it.secret.as_ref())
     }
 
     pub(crate) fn start(&self) {
@@ -140,7 +164,10 @@ impl Webhooks {
             since: ask.after.unwrap_or(files.revision().await?).0,
             borders: Vec::new(),
         };
-        self.context.means.http.check(&of.url)?;
+        let is_shared = self.context.means.is_confined;
+        if !is_shared {
+            self.context.means.http.check(&of.url)?;
+        }
         of.check(files).await?;
         self.context
             .zone
@@ -167,8 +194,11 @@ impl Webhooks {
                      remove one first",
                 ));
             }
+            if is_shared {
+                return Ok(Webhook::shared(of));
+            }
             Ok(Webhook {
-                secret: secret.stored(&self.context, &of.url),
+                secret: Some(secret.stored(&self.context, &of.url)),
                 of,
                 old_secret: None,
             })
@@ -181,7 +211,7 @@ impl Webhooks {
         let webhook = webhook?;
         self.follow(&ask.name, Arc::clone(&webhook));
         Ok(Subscription {
-            secret: Some(secret.reveal()),
+            secret: (!is_shared).then(|| secret.reveal()),
             ..webhook.of.to_api(&ask.name, Status::default())
         })
     }
@@ -217,25 +247,21 @@ impl Webhooks {
     /// Replaces a webhook's signing secret. The result includes the new secret.
     pub async fn rotate(&self, files: &Session, ask: RotateWebhookSecret) -> Result<Subscription> {
         check_may_change(files)?;
-        let overlap = ask.overlap_seconds.unwrap_or(DAY_SECONDS);
-        if overlap > 30 * DAY_SECONDS {
-            return Err(Error::invalid(
-                "the overlap during which the old secret stays valid cannot exceed 30 days",
-            ));
-        }
         let _alone = self.changing.lock().await;
         let (old, status) = (
             self.find(files, &ask.name).await?,
             self.tasks.status(&ask.name),
         );
         let (secret, url) = (Secret::new(&self.context), &old.of.url);
-        let until = later(self.context.now(), Duration::from_secs(overlap));
-        // An old secret whose master key is lost cannot sign, so it is dropped.
-        let opens = old.secret.open(&self.context.vault, url).is_ok();
+        if old.awaiting(&self.context).is_some() {
+            return Err(Error::denied(
+                "each site has its own secret for this webhook; rotate it at a site that approved it",
+            ));
+        }
         let new = Webhook {
             of: old.of.clone(),
-            secret: secret.stored(&self.context, url),
-            old_secret: opens.then(|| (old.secret.clone(), until)),
+            secret: Some(secret.stored(&self.context, url)),
+            old_secret: retired(&self.context, url, old.secret.clone(), ask.overlap_seconds)?,
         };
         let new = self.all.put(files.context(), &ask.name, || Ok(new)).await?;
         self.tasks.stop(&ask.name).await;

@@ -43,6 +43,7 @@ pub(crate) mod run;
 mod runner;
 mod runs;
 mod schedule;
+mod shared;
 mod sources;
 mod step;
 mod strict;
@@ -53,6 +54,7 @@ mod triggers;
 pub use command::{Ran, Sandbox};
 pub use posts::Post;
 pub(crate) use run::{causes_of, trace};
+pub(crate) use runner::{OutwardSteps, SentStep};
 
 pub(crate) use catalog::EnabledRecord;
 use catalog::{Catalog, CommandsAllowed};
@@ -160,6 +162,7 @@ impl Workflows {
             since: (revision, self.context.now()),
             address: trigger.hash,
             signing_salt: trigger.salt,
+            shared_at: self.context.means.is_confined.then(|| self.context.now()),
             borders: Some(definition.borders(&self.context, files).await?),
         };
         let old = self.catalog.rows.get(&path);
@@ -208,13 +211,18 @@ impl Workflows {
                 "the `cron` expression matches no future time; check the day and the month",
             ));
         }
-        for name in &workflow.source.secrets {
+        // A site checks its secrets and its model when it approves the workflow.
+        let is_local = !self.context.means.is_confined;
+        for name in workflow.source.secrets.iter().filter(|_| is_local) {
             self.context.vault.reveal(name)?;
         }
         for step in step::with_inner(&workflow.source.steps) {
             match step.action {
-                step::Action::Run(_) => self.catalog.check_commands(&workflow.directory)?,
-                step::Action::Model(_) => drop(actions::model(&self.context)?),
+                step::Action::Run(_) => {
+                    crate::sites::check_not_confined(&self.context, "`run` steps")?;
+                    self.catalog.check_commands(&workflow.directory)?;
+                }
+                step::Action::Model(_) if is_local => drop(actions::model(&self.context)?),
                 _ => {}
             }
         }

@@ -14,11 +14,12 @@ use nexus_store_api::opened::Opened;
 use nexus_store_api::probe::has_rows;
 use nexus_store_api::{Managed, Metric, metrics};
 
-use super::StoreOpener;
+use super::{StoreOpener, local_objects};
 use crate::runtime::open_in_place;
 
 mod encryption;
 mod index;
+pub mod replica;
 mod shared;
 
 pub use encryption::connect;
@@ -136,49 +137,59 @@ async fn open(
     let Some(far) = connect(from.config, uri, true).await? else {
         return from.objects(uri);
     };
-    let near = LocalConfig::new(cache_folder(from, cache).join("objects"));
-    let reserve = from.config.disk_reserve_bytes;
-    let near = open_in_place(|| {
-        LocalObjectStore::open_with_reserve(near, Arc::new(SystemClock), reserve)
-    })?;
-    let (near, (rows, identity)) = (Arc::new(near), index::open(from, cache).await?);
-    let world = (Arc::new(SystemClock) as _, &SystemEntropy as _);
-    let store = TieredStore::open(
-        near.clone(),
-        far,
-        rows.clone(),
-        config(from, identity),
-        world,
-    );
-    let store = store.await.map_err(|error| error.with("prefix", uri))?;
-    if let bytes @ 1.. = store.stats().protected_bytes {
-        if from.config.objects_from.as_ref() == Some(uri) {
-            return Err(Error::conflict(
-                "the adopted contents of this bucket are protected and cannot be moved; \
-                 if this node has all their metadata, start once with --set \
-                 object_keep_adopted=false",
-            )
-            .with("store", uri));
-        }
-        tracing::warn!(
-            bytes,
-            store = %uri,
-            "adopted contents are protected from gc and erase; if no other data folder or backup needs them, start once with --set object_keep_adopted=false"
-        );
-    }
-    let store = Arc::new(store);
-    let driver = Bucket {
-        store: Arc::clone(&store),
-        near,
-        rows,
-    };
-    Ok((store, Some(Arc::new(driver))))
+    let bucket = Bucket::open(from, uri, cache, far, false).await?;
+    let store: Arc<dyn ObjectStore> = bucket.store.clone();
+    Ok((store, Some(Arc::new(bucket))))
 }
 
 struct Bucket {
     store: Arc<TieredStore>,
     near: Arc<LocalObjectStore>,
     rows: Arc<RedbMetastore>,
+}
+
+impl Bucket {
+    /// Combines `far`, the bucket at `uri`, with the local cache named `cache`.
+    async fn open(
+        from: &StoreOpener<'_>,
+        uri: &StoreUri,
+        cache: &str,
+        far: Arc<dyn ObjectStore>,
+        list_adopted: bool,
+    ) -> Result<Self> {
+        let folder = cache_folder(from, cache).join("objects");
+        let (near, reserve) = (
+            LocalConfig::new(folder.clone()),
+            from.config.disk_reserve_bytes,
+        );
+        let near = local_objects::open_once(from.config, folder, || {
+            let open = || LocalObjectStore::open_with_reserve(near, Arc::new(SystemClock), reserve);
+            open_in_place(open).map(Arc::new)
+        })?;
+        let (rows, identity) = index::open(from, cache).await?;
+        let mut settings = config(from, identity);
+        settings.list_adopted = list_adopted;
+        let world = (Arc::new(SystemClock) as _, &SystemEntropy as _);
+        let store = TieredStore::open(near.clone(), far, rows.clone(), settings, world);
+        let store = store.await.map_err(|error| error.with("prefix", uri))?;
+        if let bytes @ 1.. = store.stats().protected_bytes {
+            if from.config.objects_from.as_ref() == Some(uri) {
+                return Err(Error::conflict(
+                    "the adopted contents of this bucket are protected and cannot be moved; \
+                     if this node has all their metadata, start once with --set \
+                     object_keep_adopted=false",
+                )
+                .with("store", uri));
+            }
+            tracing::warn!(
+                bytes,
+                store = %uri,
+                "adopted contents are protected from gc and erase; if no other data folder or backup needs them, start once with --set object_keep_adopted=false"
+            );
+        }
+        let store = Arc::new(store);
+        Ok(Self { store, near, rows })
+    }
 }
 
 #[nexus_macros::forward(self.store)]

@@ -1,5 +1,6 @@
 //! Stores all zones in one PostgreSQL database. The data folder then contains only data that can be
-//! rebuilt, the audit log of denied requests, and the database's last known position.
+//! rebuilt, the audit log of denied requests, the database's last known position, and the replicas of
+//! zones that span sites.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
+use nexus_config::Config;
 use nexus_config::registry::Location;
 use nexus_driver_local::{LocalConfig, LocalObjectStore};
 use nexus_kernel::Result;
@@ -20,14 +21,23 @@ pub(super) static OPEN: Mutex<BTreeMap<PathBuf, Weak<LocalObjectStore>>> =
     Mutex::new(BTreeMap::new());
 
 pub fn open(at: Location<'_>) -> Result<Arc<LocalObjectStore>> {
-    if !at.config.is_one_of_many || at.config.member.sites_address.is_none() {
-        return open_new(at);
+    let (config, folder) = (at.config, at.path_or("objects"));
+    open_once(config, folder, || open_new(at))
+}
+
+/// Returns the store in `folder` if it is still [open](OPEN), and otherwise calls `open_new`.
+pub(crate) fn open_once(
+    config: &Config,
+    folder: PathBuf,
+    open_new: impl FnOnce() -> Result<Arc<LocalObjectStore>>,
+) -> Result<Arc<LocalObjectStore>> {
+    if !config.is_one_of_many || config.member.sites_address.is_none() {
+        return open_new();
     }
-    let folder = at.path_or("objects");
     if let Some(store) = OPEN.lock().get(&folder).and_then(Weak::upgrade) {
         return Ok(store);
     }
-    let (store, mut open) = (open_new(at)?, OPEN.lock());
+    let (store, mut open) = (open_new()?, OPEN.lock());
     open.retain(|_, other| other.strong_count() > 0);
     open.insert(folder, Arc::downgrade(&store));
     Ok(store)

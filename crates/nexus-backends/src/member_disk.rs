@@ -29,6 +29,7 @@ use nexus_services::zones::{ListedZone, SERVICE};
 use nexus_store_api::{Managed, Metric};
 use tokio::sync::{Mutex, OnceCell};
 
+use super::bucket::replica::ReplicaBucket;
 use super::{StoreOpener, bucket, local_objects, redb};
 
 /// The file of the Raft log, in the folder `cluster`.
@@ -52,10 +53,14 @@ pub(crate) struct MemberDisk {
     pub(crate) is_founding: bool,
     /// The zones that were in async mode on that node.
     pub(crate) async_zones: Vec<Arc<ListedZone>>,
+    /// In a group that spans sites, the bucket that replaces the folder `objects` of the only zone.
+    pub(crate) bucket: Option<Arc<ReplicaBucket>>,
 }
 
 struct ZoneFiles {
-    objects: Arc<LocalObjectStore>,
+    objects: Arc<dyn ObjectStore>,
+    /// The same store, unless it is a bucket.
+    local: Option<Arc<LocalObjectStore>>,
     states: Mutex<BTreeMap<u64, Arc<RedbMetastore>>>,
     /// The configuration of the metastore for generation 0.
     first: RedbConfig,
@@ -96,6 +101,7 @@ impl MemberDisk {
             reserve_bytes,
             is_founding: false,
             async_zones: Vec::new(),
+            bucket: None,
         })
     }
 
@@ -130,11 +136,20 @@ impl MemberDisk {
             make_folder(&folder.join(CLUSTER)).await?;
         }
         let (is_founding, reserve_bytes) = (self.is_founding, self.reserve_bytes);
+        let in_bucket = self.bucket.as_ref().filter(|_| zone == ROOT);
+        let in_bucket = in_bucket.map(|it| it.objects());
         let opening = move || {
             let (config, folder) = (&config, &folder);
             let from = StoreOpener { config, folder };
+            let (objects, local) = if let Some(objects) = in_bucket {
+                (objects, None)
+            } else {
+                let local = local_objects::open(from.at(&config.stores.objects))?;
+                (Arc::clone(&local) as Arc<dyn ObjectStore>, Some(local))
+            };
             Ok(Arc::new(ZoneFiles {
-                objects: local_objects::open(from.at(&config.stores.objects))?,
+                objects,
+                local,
                 states: Mutex::default(),
                 first: redb::config(&from),
                 folder: folder.join(CLUSTER),
@@ -169,7 +184,7 @@ impl MemberDisk {
         let newest = states
             .as_ref()
             .and_then(|states| states.values().next_back());
-        let mut all = files.objects.metrics();
+        let mut all = Vec::from_iter(files.local.iter().flat_map(|it| it.metrics()));
         all.extend(newest.into_iter().flat_map(|state| state.metrics()));
         all
     }
@@ -182,6 +197,9 @@ impl MemberDisk {
             closed = closed
                 .and(files.close_states().await)
                 .and(files.objects.sync().await);
+        }
+        if let Some(bucket) = &self.bucket {
+            closed = closed.and(bucket.stop().await);
         }
         closed.and(RedbMetastore::close(&self.log).await)
     }
@@ -268,8 +286,11 @@ impl Disk for MemberDisk {
         let Some(files) = place.and_then(|place| place.get().cloned()) else {
             return Ok(());
         };
-        let (closed, objects) = (files.close_states().await, Arc::clone(&files.objects));
+        let (closed, local) = (files.close_states().await, files.local.clone());
         drop(files);
+        let Some(objects) = local else {
+            return closed;
+        };
         // A member may have thousands of closed zones.
         objects.shrink_when_closed();
         closed.and(objects.close().await)
@@ -347,7 +368,7 @@ impl ZoneFiles {
 #[async_trait]
 impl ZoneDisk for ZoneFiles {
     fn objects(&self) -> Arc<dyn ObjectStore> {
-        self.objects.clone()
+        Arc::clone(&self.objects)
     }
 
     fn is_busy(&self) -> bool {

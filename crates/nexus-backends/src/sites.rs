@@ -12,11 +12,10 @@ use futures::future::join_all;
 use nexus_app::mechanisms::SiteId;
 use nexus_app::site_groups::{SiteGroups, SiteMember};
 use nexus_config::Config;
-use nexus_config::stores::{bucket_of, has_usual_objects};
+use nexus_config::stores::has_usual_objects;
 use nexus_driver_raft::{Disk, ROOT};
-use nexus_host::{Backend, OpenStores, for_the_leader};
+use nexus_host::{Backend, OpenStores, SharedRecords, for_the_leader};
 use nexus_kernel::{Error, Kind, Result};
-use nexus_platform::data_folder::DataFolder;
 use nexus_services::zones::ListedZone;
 use tokio::io::DuplexStream;
 use tokio::sync::{Mutex, mpsc};
@@ -28,6 +27,7 @@ use member::Member;
 
 mod folder;
 mod member;
+mod stored;
 
 /// How long a member that has failed, for example on a full disk, stays stopped.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
@@ -35,6 +35,8 @@ const RESTART_AFTER: Duration = Duration::from_secs(5);
 #[derive(nexus_macros::SendSync)]
 pub struct Groups {
     config: Config,
+    /// The database that has the SQL tables of the zones that are not shared, if there is one.
+    records: Option<Arc<dyn SharedRecords>>,
     /// The state of each zone's member, by the zone's id.
     members: parking_lot::Mutex<HashMap<String, Arc<Mutex<State>>>>,
     /// Held from the choice of a port until the zone's folder records it.
@@ -62,10 +64,11 @@ impl State {
 
 #[nexus_macros::compile_once]
 impl Groups {
-    pub fn new(config: Config) -> Self {
+    pub fn new(config: Config, records: Option<Arc<dyn SharedRecords>>) -> Self {
         let (arrivals, arrived) = mpsc::channel(1);
         Self {
             config,
+            records,
             members: parking_lot::Mutex::default(),
             choosing_port: Mutex::default(),
             arrivals,
@@ -81,6 +84,15 @@ impl Groups {
                  `sites.address` to a HOST:PORT that the others can reach, and restart the node",
             )
         })
+    }
+
+    /// Other sites must not query this site's database, so a shared zone has its tables in its folder.
+    /// The old tables would keep erased names, and after a join they would be those of another zone.
+    async fn drop_tables(&self, zone: &ListedZone) -> Result<()> {
+        match &self.records {
+            Some(records) => records.erase(&zone.id).await,
+            None => Ok(()),
+        }
     }
 
     fn state(&self, zone: &ListedZone) -> Arc<Mutex<State>> {
@@ -134,7 +146,7 @@ fn with_advice(error: Error) -> Error {
         ),
         _ => Error::unavailable(
             "this site's replica of the zone has stopped, and restarts by itself; check the disk's \
-             free space and the port in `sites.address`",
+             free space, the bucket if there is one, and the port in `sites.address`",
         )
         .with("cause", error),
     }
@@ -142,15 +154,29 @@ fn with_advice(error: Error) -> Error {
 
 #[async_trait]
 impl SiteGroups for Groups {
+    fn has_copy(&self, id: &str) -> bool {
+        self.has_folder(id)
+    }
+
+    fn stored(&self) -> Vec<String> {
+        self.folders()
+    }
+
+    async fn discard(&self, id: &str) -> Result<()> {
+        self.remove_stores(id).await
+    }
+
     async fn check(&self, zone: &ListedZone) -> Result<()> {
-        let shares_bucket =
-            DataFolder::is_of_member(&self.config.data) && bucket_of(&self.config).is_some();
-        if zone.bucket.is_some() || shares_bucket || !has_usual_objects(&self.config) {
+        let checked = self.check_node().await;
+        checked.map_err(|error| error.with("zone", &zone.name))
+    }
+
+    async fn check_node(&self) -> Result<()> {
+        if !has_usual_objects(&self.config) {
             return Err(Error::unsupported(
-                "a replica keeps the zone's contents on its own disk; use a node whose \
-                 `object_store` is local:, or eventual mode",
-            )
-            .with("zone", &zone.name));
+                "a replica cannot keep its contents in this node's `object_store`; use a node with \
+                 local: or a bucket, or eventual mode",
+            ));
         }
         let _choosing = self.choosing_port.lock().await;
         free_address(&self.config.data, self.first_address()?)
@@ -159,12 +185,14 @@ impl SiteGroups for Groups {
     }
 
     async fn found(&self, zone: &ListedZone, site: SiteId) -> Result<()> {
+        self.drop_tables(zone).await?;
         let _choosing = self.choosing_port.lock().await;
         let address = free_address(&self.config.data, self.first_address()?).await?;
         Folder::of(&self.config, zone)?.found(&address, site).await
     }
 
     async fn join(&self, zone: &ListedZone, token: &str, is_witness: bool) -> Result<()> {
+        self.drop_tables(zone).await?;
         let _choosing = self.choosing_port.lock().await;
         let address = free_address(&self.config.data, self.first_address()?).await?;
         Folder::of(&self.config, zone)?
@@ -204,6 +232,11 @@ impl SiteGroups for Groups {
 
 #[async_trait]
 impl Backend for Groups {
+    /// Opens the ordinary stores in the zone's folder, before its member is founded or once it is detached.
+    async fn stage(&self, zone: &ListedZone) -> Result<OpenStores> {
+        crate::Local::new(&self.config).stage(zone).await
+    }
+
     async fn open(&self, zone: Option<&ListedZone>) -> Result<OpenStores> {
         let zone = zone.ok_or_else(for_the_leader)?;
         self.running(zone).await?.open().await

@@ -38,6 +38,7 @@ mod buckets;
 mod call;
 mod changes;
 mod compare;
+mod conflicts;
 mod connection;
 mod crossing;
 mod dialing;

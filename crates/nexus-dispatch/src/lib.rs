@@ -70,6 +70,11 @@ impl Caller {
     }
 }
 
+/// The header in which a site forwards [`Idempotency::request`], in URL-safe base64 without padding. A
+/// retry is then recognised whether or not it is forwarded.
+#[doc(hidden)]
+pub const ORIGINAL_REQUEST_HEADER: &str = "x-nexus-original-request";
+
 /// An idempotency key, which ensures that a change is applied once however often it is sent.
 #[derive(Clone)]
 pub struct Idempotency {

@@ -25,6 +25,7 @@ mod checks;
 mod compaction;
 mod early;
 mod entries;
+mod eviction;
 mod health;
 mod incarnations;
 mod keys;
@@ -109,6 +110,8 @@ pub(crate) struct Group {
     /// The members that have reported that they prefer not to lead.
     declining: BTreeSet<u64>,
     is_drained: bool,
+    /// The voter that this member neither counts nor hears while it removes it without a quorum.
+    evicted: Option<u64>,
     /// An error with which the Raft loop is to end.
     pub(crate) failure: Option<Error>,
     /// The last entry that every data member has. A witness compacts no later entry, because it may
@@ -199,6 +202,7 @@ impl Group {
             appended: BTreeMap::new(),
             declining: BTreeSet::new(),
             is_drained: false,
+            evicted: None,
             failure: None,
             members_write: 0,
             revision: 0,
@@ -318,6 +322,7 @@ impl Group {
         let timeout = least + usize::from(draw.as_bytes()[0]) % ticks;
         self.raw.raft.set_randomized_election_timeout(timeout);
         self.raw.tick();
+        self.finish_eviction();
         self.finish_removal();
         if self.declines() && self.serves() {
             // An error means that no other member can lead yet.
@@ -373,6 +378,7 @@ impl Group {
             return Err(removed(message.from));
         }
         if message.to != self.id()
+            || self.evicted == Some(message.from)
             || envelope.recovered_at != self.members().recovered_at
             || !self.compare_incarnations(&message, &envelope.incarnations)
         {

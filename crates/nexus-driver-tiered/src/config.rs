@@ -58,6 +58,8 @@ pub struct TieredConfig {
     /// deleted, because metadata that this node lacks may refer to them. Starting once with `false`
     /// ends the protection.
     pub keep_adopted: bool,
+    /// Whether protected blobs are listed nevertheless, for a store that is copied by listing it.
+    pub list_adopted: bool,
     /// Whether the metadata that refers to the stored blobs is missing. If so, all of the blobs
     /// count as adopted.
     pub lacks_metadata: bool,
@@ -101,6 +103,7 @@ impl Default for TieredConfig {
             sweep_every: Duration::from_secs(60),
             adopt: false,
             keep_adopted: true,
+            list_adopted: false,
             lacks_metadata: false,
             read_only: false,
             identity: String::new(),

@@ -28,7 +28,7 @@ impl Core {
         Ok(place.map(|place| place.stored()))
     }
 
-    /// Returns up to `limit` uploaded blobs that are not protected, in key order.
+    /// Returns up to `limit` uploaded blobs, in key order. Protected ones are left out by default.
     pub(crate) async fn list_packed(
         &self,
         prefix: &str,
@@ -42,7 +42,7 @@ impl Core {
             after = page.last().map(|(key, _)| key.to_string());
             let listed = page
                 .into_iter()
-                .filter(|(_, at)| !self.is_protected(at.pack));
+                .filter(|(_, at)| self.config.list_adopted || !self.is_protected(at.pack));
             blobs.extend(listed.map(|(key, place)| (key, place.stored())));
             if is_last || blobs.len() >= limit {
                 blobs.truncate(limit);

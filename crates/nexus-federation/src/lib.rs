@@ -43,6 +43,7 @@ pub use site::{
     Feature, InheritableRules, Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite,
     is_root_administrator,
 };
+pub use sites::homes::is_lock_or_task;
 pub use sites::is_site_credential;
 pub use sites::mechanisms;
 pub use sites::runtime::ASYNC;

@@ -14,6 +14,7 @@
 //! | `forking` | Forks and merges that include subzones |
 //! | `quotas`, `accounts`, `retention` | The limits that subzones share with the zones above them |
 //! | `managing`, `topology`, `lease` | How zones agree on a change of mounts |
+//! | `at_sites` | Mounts in a zone whose Raft group spans sites |
 //! | `sharing`, `joining` | Mounts between clusters |
 //! | `snapshot_parts` | Snapshots that include several zones |
 //! | `links`, `placement` | Public links, and home directories, in a tree of zones |
@@ -24,6 +25,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod adopting;
+pub(crate) mod at_sites;
 pub(crate) mod ended;
 pub(crate) mod entrance;
 pub(crate) mod erasure;

@@ -91,7 +91,8 @@ pub(crate) struct RelaxedWrites {
 impl MountRecord {
     /// Returns whether the target follows the rules above the mount point.
     pub(crate) fn is_subzone(&self) -> bool {
-        self.split.is_some_and(|it| it.kind == SplitKind::Subzone)
+        // Another site may have written the row.
+        self.split.is_some_and(|it| it.kind == SplitKind::Subzone) && self.site().is_none()
     }
 
     pub(crate) fn is_among(&self, filter: MountFilter) -> bool {

@@ -28,6 +28,9 @@ fn changes_snapshot(request: &AnyRequest) -> bool {
 
 impl Dispatcher for Site {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        if self.state.concerns_approvals(caller, &request) {
+            return self.own.dispatch(caller, request);
+        }
         // No role binds an administrator, who must be able to rescue a subzone whose parent is lost.
         if caller.context.principal.rights != Rights::Admin
             && self.state.unconfirmed_parent().is_some()
@@ -38,8 +41,19 @@ impl Dispatcher for Site {
             });
         }
         if self.state.is_for_leader(&request) {
-            return Box::pin(self.forward_to_leader(caller, request));
+            return Box::pin(self.serve_as_follower(caller, request));
         }
+        self.serve_here(caller, request)
+    }
+}
+
+impl Site {
+    /// Serves a request at this site.
+    pub(crate) fn serve_here<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: AnyRequest,
+    ) -> Answering<'a> {
         if self.state.is_relaying()
             && (!self.state.has_mounts() || request.path_within(TRASH_DIRECTORY).is_some())
         {
@@ -57,9 +71,7 @@ impl Dispatcher for Site {
         }
         self.serve_tree(caller, request)
     }
-}
 
-impl Site {
     /// Serves a request with the paths of this zone.
     pub(crate) fn serve_tree<'a>(
         &'a self,

@@ -49,6 +49,8 @@ pub enum Located {
 pub enum Feature {
     /// Transactions across zones, and replicas at other sites.
     Transactions,
+    /// The replacement of a site's replica, and such replicas on a database.
+    Holders,
     /// Zones that follow the rules above them.
     Subzones,
 }
@@ -177,6 +179,13 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// Delivers a message about the approved automation of `zone` to the automation of that zone.
+    async fn answer_automation(&self, _zone: &str, _message: Value) -> Result<Value> {
+        Err(Error::unsupported(
+            "this server has no automation; run a node to use it",
+        ))
+    }
+
     /// Returns the users of that zone.
     fn people(&self) -> Result<&People> {
         Err(Error::unsupported("this server has no users; use keys"))
@@ -204,6 +213,11 @@ pub trait Node: Send + Sync + 'static {
 
     /// Saves and closes the files that clients have open in that zone.
     async fn close_files(&self) {}
+
+    /// Returns whether a FUSE mount has used that zone lately.
+    fn has_fuse_mounts(&self) -> bool {
+        false
+    }
 
     /// Returns whether the mode of a zone is being changed.
     fn is_changing_mode(&self, _zone: &str) -> bool {
@@ -258,6 +272,8 @@ pub struct Site {
     /// Serves requests in this zone alone.
     pub(crate) own: Arc<dyn Dispatcher>,
     pub(crate) node: Arc<dyn Node>,
+    /// Whether the zone may call others even if it spans sites.
+    pub(crate) may_call_out: bool,
 }
 
 #[compile_once]
@@ -265,7 +281,12 @@ impl Site {
     /// Combines a zone's state, its own dispatcher and its node.
     #[must_use]
     pub fn new(state: Arc<Federation>, own: Arc<dyn Dispatcher>, node: Arc<dyn Node>) -> Self {
-        let site = Self { state, own, node };
+        let site = Self {
+            state,
+            own,
+            node,
+            may_call_out: false,
+        };
         site.connect_allowances();
         site.connect_mounted_files();
         site

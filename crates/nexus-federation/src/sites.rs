@@ -4,10 +4,13 @@
 //! and who takes part. Each site records that in its root zone, so the record survives when the
 //! shared zone loses its quorum, is restored or is replaced.
 
+mod automation;
+mod bequest;
 mod changing;
 mod commands;
 mod enrolling;
 pub(crate) mod group;
+pub(crate) mod homes;
 mod leaving;
 mod line;
 mod link;

@@ -260,7 +260,7 @@ impl Federation {
     /// Returns the names of the zones that this zone mounts, or is about to mount.
     pub(crate) fn mounted_zones(&self, also_in_roots: bool) -> HashSet<String> {
         let counts = |mount: &MountRecord| match mount.root {
-            None => !mount.is_ended,
+            None => !mount.is_ended && self.leads_on(mount),
             Some(_) => {
                 also_in_roots && (self.is_in_progress(mount.ino) || self.mount(mount.ino).is_some())
             }

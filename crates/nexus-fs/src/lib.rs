@@ -80,6 +80,15 @@ use nexus_tree::{
     resolve, steps, tree, tx, types, view,
 };
 
+/// The rules about saves and units that the synchronisation between sites shares with history.
+#[doc(hidden)]
+pub mod identity {
+    pub use crate::history::identity::{
+        GIT_HEAD, GIT_INDEX, GIT_LAYOUT, GIT_OBJECTS, INDEX_BYTES_MAX, PAGE_BYTES_MIN, PAUSE_MAX,
+        is_backup, is_rotated, staged,
+    };
+}
+
 #[doc(hidden)]
 pub use nexus_tree::lost::needs_quorum;
 pub use nexus_tree::time;

@@ -46,6 +46,8 @@ pub(crate) struct Shared {
     pub retained: OnceLock<Arc<dyn RetainedContents>>,
     /// Held while blobs are being deleted.
     pub deleting: Arc<tokio::sync::Mutex<()>>,
+    /// See [`Zone::erasing`](crate::Zone::erasing).
+    pub erasing: Arc<tokio::sync::RwLock<()>>,
     pub budget: OnceLock<Arc<nexus_resources::memory::Budget>>,
     pub housekeeping: OnceLock<Arc<HousekeepingState>>,
     /// Deleted trees that must not be purged yet.

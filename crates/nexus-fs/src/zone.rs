@@ -359,6 +359,7 @@ async fn open_shared(
         site: std::sync::OnceLock::new(),
         retained: OnceLock::new(),
         deleting: Arc::default(),
+        erasing: Arc::default(),
         budget: OnceLock::new(),
         housekeeping: OnceLock::new(),
         held_trees: HeldTrees::default(),

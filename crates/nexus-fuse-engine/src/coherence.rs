@@ -10,11 +10,12 @@ use std::time::Duration;
 use fuser::{INodeNo, Notifier};
 use futures::{FutureExt, StreamExt};
 use nexus_kernel::{Error, Result, Revision};
-use nexus_types::{Change, ChangeKind, Ino, Record};
+use nexus_types::{Change, ChangeKind, FileKind, Ino, Record};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::volume::Volume;
+use crate::zones::{Evidence, Place};
 
 /// The maximum number of queued invalidations.
 const QUEUED_MAX: usize = 1024;
@@ -47,6 +48,7 @@ pub(crate) struct Invalidator {
     renumber: Renumber,
     /// Is called for a split before its revision counts as notified, and possibly again.
     on_split: OnSplit,
+    place: Place,
 }
 
 pub(crate) type OnSplit = Box<dyn Fn(Split) + Send + Sync>;
@@ -90,6 +92,8 @@ enum Stale {
     PendingLookups(INodeNo),
     /// A directory entry, or the cached absence of one.
     Name(INodeNo, String),
+    /// The place of a directory, which now has this path.
+    Place(INodeNo, String),
     Attributes(INodeNo),
     Content(INodeNo),
     /// Like `Content`, by the kernel's number instead of the zone's.
@@ -112,6 +116,7 @@ impl Coherence {
         after: Revision,
     ) -> Self {
         news.mark_notified(after);
+        news.place.suspect(Evidence::None);
         // The cell is full if a mounted zone is entered again, and then has the same notifier.
         let _ = news.notifier.set(notifier);
         let (sender, receiver) = mpsc::channel(QUEUED_MAX);
@@ -177,9 +182,13 @@ async fn follow(
         };
         *after = record.revision;
         own = volume.is_own(&record);
+        news.note_conflict(&record);
         if news.note_split(&record) || own || news.is_notified(record.revision) {
             news.passed(record.revision);
             continue;
+        }
+        if record.changes.iter().any(|it| displaces(&record, it)) {
+            news.place.locate().await;
         }
         let stale = stale_by(&record).map(Message::Invalidate);
         for message in stale.chain([Message::NotifiedUntil(record.revision)]) {
@@ -192,13 +201,23 @@ async fn follow(
 }
 
 impl Invalidator {
-    pub(crate) fn new(renumber: Renumber, on_split: OnSplit) -> Self {
+    pub(crate) fn new(renumber: Renumber, on_split: OnSplit, place: Place) -> Self {
         Self {
             renumber,
             on_split,
+            place,
             notifier: OnceLock::new(),
             told: AtomicU64::new(0),
             queued: AtomicUsize::new(0),
+        }
+    }
+
+    fn note_conflict(&self, record: &Record) {
+        if record.operation.as_deref() == Some(Record::CONFLICT) {
+            self.place.suspect(Evidence::Reported(record.revision.0));
+            tracing::warn!(
+                "two sites changed a file at the same time; see .nexus/conflicts in the root of the mount"
+            );
         }
     }
 
@@ -270,6 +289,9 @@ impl Invalidator {
         }
         let told = Revision(self.told.load(Ordering::Acquire));
         let all = self.stale_between(volume, told, until).await?;
+        if all.iter().any(|stale| matches!(stale, Stale::Place(..))) {
+            self.place.locate().await;
+        }
         if !all.is_empty() {
             self.invalidate_now(all).await?;
         }
@@ -310,6 +332,7 @@ impl Invalidator {
         };
         let (Stale::PendingLookups(ino)
         | Stale::Name(ino, _)
+        | Stale::Place(ino, _)
         | Stale::Attributes(ino)
         | Stale::Content(ino)
         | Stale::ShownContent(ino)) = stale;
@@ -323,6 +346,7 @@ impl Invalidator {
         let told = match stale {
             Stale::PendingLookups(_) => notifier.inval_entry(ino, OsStr::new(ANY_NAME)),
             Stale::Name(_, name) => notifier.inval_entry(ino, OsStr::new(name)),
+            Stale::Place(_, path) => return self.place.look_up(Ino(ino.0), path),
             // A negative offset keeps the cached content.
             Stale::Attributes(_) => notifier.inval_inode(ino, -1, 0),
             Stale::Content(_) | Stale::ShownContent(_) => notifier.inval_inode(ino, 0, 0),
@@ -363,6 +387,14 @@ fn stale_by(record: &Record) -> impl Iterator<Item = Stale> {
         .flat_map(|change| stale(record, change))
 }
 
+/// Returns whether a change invalidates the name of a directory in which programs may be working.
+fn displaces(record: &Record, change: &Change) -> bool {
+    change.kind == ChangeKind::DirRename
+        || change.file_kind == FileKind::Directory
+            && change.keeps_names()
+            && record.operation.is_some()
+}
+
 /// Returns the cache entries that a change makes stale.
 fn stale(record: &Record, change: &Change) -> Vec<Stale> {
     if change.kind.leaves_files() {
@@ -379,12 +411,15 @@ fn stale(record: &Record, change: &Change) -> Vec<Stale> {
         return stale;
     }
     let new = (Some(change.parent), Some(&change.path));
+    // The kernel moves its entry before the old name is invalidated, so `getcwd` never fails.
+    let mut place = displaces(record, change).then(|| Stale::Place(ino, change.path.clone()));
     for (parent, path) in [new, (change.old_parent, change.old_path.as_ref())] {
         if let (Some(parent), Some(path)) = (parent, path) {
             let parent = INodeNo(parent.0);
             let name = path.rsplit('/').next().unwrap_or_default();
             stale.push(Stale::Name(parent, name.to_owned()));
             stale.push(Stale::Attributes(parent));
+            stale.extend(place.take());
         }
     }
     stale

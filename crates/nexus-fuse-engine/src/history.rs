@@ -2,8 +2,8 @@
 //!
 //! The root does not list `.nexus`, but the directory can be opened by name, like `.zfs` and
 //! `.snapshot` on other filesystems. Its inode numbers have the top bit set ([`numbers`]), and each
-//! point resolves to a past state of the volume ([`states`]). `/__sys__` uses the same range of
-//! numbers ([`system`]).
+//! point resolves to a past state of the volume ([`states`]). `/__sys__` ([`system`]) and
+//! `.nexus/conflicts` ([`conflicts`]) use the same range of numbers.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -20,10 +20,12 @@ use nexus_types::{
 
 use crate::volume::{Caller, Name, ReadOnlyFile, Volume, VolumeFile, read_only};
 
+pub(crate) use conflicts::ConflictFiles;
 use numbers::{Node, VirtualDir};
 pub(crate) use states::States;
 pub(crate) use system::System;
 
+mod conflicts;
 pub(crate) mod numbers;
 mod states;
 mod system;
@@ -33,21 +35,52 @@ const NAME: &str = ".nexus";
 /// The subdirectory of `.nexus` whose entries are points in time.
 const POINTS: &str = "at";
 const SYSTEM_TOP: Name<'static> = (Ino::ROOT, system::NAME);
+const CONFLICTS_LINK: Name<'static> = (Ino::ROOT, conflicts::LINK);
 /// How long the kernel may cache entries of past states, which never change.
 const KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 /// How long a point keeps resolving to the same state. A relative point such as `2h` moves with the
 /// clock, but should not move while a program is reading it.
 const POINT_KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// A volume extended with its past states and, if the mount shows it, `/__sys__`.
+/// A volume extended with its past states and, if the mount shows them, `/__sys__` and conflicts.
 #[derive(Clone)]
 pub(crate) struct WithPast {
     pub(crate) present: Arc<dyn Volume>,
     pub(crate) states: Arc<States>,
     pub(crate) system: Option<Arc<System>>,
+    pub(crate) conflicts: Option<Arc<ConflictFiles>>,
 }
 
 impl WithPast {
+    fn conflict_files(&self) -> Result<&ConflictFiles> {
+        let files = self.conflicts.as_deref();
+        files.ok_or_else(|| no_entry(conflicts::NAME))
+    }
+
+    /// Returns the stored entry that has the name of the link to the conflicts, or else that link.
+    async fn conflicts_link(&self) -> Result<Stat> {
+        let stored = self.present.lookup(CONFLICTS_LINK).await;
+        match &self.conflicts {
+            Some(files) if stored.as_ref().is_err_and(|it| it.kind() == Kind::NotFound) => {
+                let link = files.link().await?.and_then(|link| link.stat);
+                link.map_or(stored, Ok)
+            }
+            _ => stored,
+        }
+    }
+
+    /// Lists `.nexus`.
+    async fn top(&self, after: Option<&str>, limit: usize) -> Result<Vec<DirEntry>> {
+        let entry = |name: &str, stat| conflicts::listed(format!("/{NAME}/{name}"), stat);
+        let mut page = vec![entry(POINTS, self.virtual_dir(VirtualDir::Points))];
+        if let Some(files) = &self.conflicts {
+            page.push(entry(conflicts::NAME, files.top().await?));
+        }
+        page.retain(|entry| after.is_none_or(|after| entry.name() > after));
+        page.truncate(limit);
+        Ok(page)
+    }
+
     fn system(&self) -> Result<&System> {
         self.system.as_deref().ok_or_else(|| no_entry(system::NAME))
     }
@@ -162,7 +195,7 @@ pub(crate) fn attributes_kept_for(ino: Ino) -> Option<Duration> {
         Node::Present => None,
         Node::VirtualDir(_) | Node::Past(..) => Some(KEPT_FOR),
         // No invalidation is sent when the node restarts or the caller loses its permissions.
-        Node::System(_) => Some(Duration::ZERO),
+        Node::System(_) | Node::Conflict(_) => Some(Duration::ZERO),
     }
 }
 
@@ -174,7 +207,7 @@ pub(crate) fn name_kept_for(parent: Ino, found: Option<Ino>) -> Option<Duration>
             Some(found.map_or(Duration::ZERO, |_| POINT_KEPT_FOR))
         }
         Node::VirtualDir(VirtualDir::Top) | Node::Past(..) => Some(KEPT_FOR),
-        Node::System(_) => Some(Duration::ZERO),
+        Node::System(_) | Node::Conflict(_) => Some(Duration::ZERO),
         Node::Present => found.and_then(attributes_kept_for),
     }
 }
@@ -211,6 +244,9 @@ impl Volume for WithPast {
     async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
         match (Node::of(name.0), name.1) {
             (Node::VirtualDir(VirtualDir::Top), POINTS) => Ok(self.virtual_dir(VirtualDir::Points)),
+            (Node::VirtualDir(VirtualDir::Top), conflicts::NAME) => {
+                Box::pin(self.conflict_files()?.top()).await
+            }
             (Node::VirtualDir(VirtualDir::Top), other) => Err(no_entry(other)),
             (Node::VirtualDir(VirtualDir::Points), point) => self.point(point).await,
             (Node::Past(state, parent), name) => {
@@ -224,6 +260,10 @@ impl Volume for WithPast {
                     .stat(&format!("{}/{name}", system.path(index)?))
                     .await
             }
+            (Node::Conflict(index), name) => {
+                Box::pin(self.conflict_files()?.lookup(index, name)).await
+            }
+            (Node::Present, _) if name == CONFLICTS_LINK => Box::pin(self.conflicts_link()).await,
             (Node::Present, _) if name == SYSTEM_TOP => self.system_top().await,
             (Node::Present, _) if is_history_root(name) => Ok(self.virtual_dir(VirtualDir::Top)),
             (Node::Present, _) => self.present.lookup(name).await,
@@ -234,6 +274,7 @@ impl Volume for WithPast {
         match Node::of(ino) {
             Node::Present => self.present.getattr(ino).await,
             Node::VirtualDir(virtual_dir) => Ok(self.virtual_dir(virtual_dir)),
+            Node::Conflict(index) => self.conflict_files()?.stat(index),
             Node::System(index) => {
                 let system = self.system()?;
                 system.stat(&system.path(index)?).await
@@ -263,16 +304,32 @@ impl Volume for WithPast {
     }
 
     async fn unlink(&self, name: Name<'_>) -> Result<()> {
+        if let Node::Conflict(index) = Node::of(name.0) {
+            return Box::pin(self.conflict_files()?.resolve(index, name.1, None)).await;
+        }
         self.check_name(name).await?;
-        self.present.unlink(name).await
+        match self.present.unlink(name).await {
+            // `rm -r *` must neither fail nor dismiss conflicts. The link is listed while they last.
+            Err(error) if name == CONFLICTS_LINK && error.kind() == Kind::NotFound => Ok(()),
+            removed => removed,
+        }
     }
 
     async fn rmdir(&self, name: Name<'_>) -> Result<()> {
+        if let Node::Conflict(index) = Node::of(name.0) {
+            return Box::pin(self.conflict_files()?.rmdir(index, name.1)).await;
+        }
         self.check_name(name).await?;
         self.present.rmdir(name).await
     }
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
+        if let Node::Conflict(index) = Node::of(from.0)
+            && replace != Replace::Exchange
+        {
+            self.check_new_name(to).await?;
+            return Box::pin(self.conflict_files()?.resolve(index, from.1, Some(to))).await;
+        }
         self.check_name(from).await?;
         self.check_new_name(to).await?;
         self.present.rename(from, to, replace).await
@@ -297,16 +354,12 @@ impl Volume for WithPast {
                 let page = self.present.readdir(directory, after, limit, details);
                 page.await
             }
-            Node::VirtualDir(VirtualDir::Top) if after.is_none_or(|after| after < POINTS) => {
-                Ok(vec![DirEntry {
-                    path: format!("/{NAME}/{POINTS}"),
-                    ino: VirtualDir::Points.ino(),
-                    kind: FileKind::Directory,
-                    stat: Some(self.virtual_dir(VirtualDir::Points)),
-                }])
+            Node::VirtualDir(VirtualDir::Top) => Box::pin(self.top(after, limit)).await,
+            Node::Conflict(index) => {
+                Box::pin(self.conflict_files()?.readdir(index, after, limit)).await
             }
             // Any point can be looked up, but none is listed.
-            Node::VirtualDir(_) => Ok(Vec::new()),
+            Node::VirtualDir(VirtualDir::Points) => Ok(Vec::new()),
             Node::System(index) => self.system()?.readdir(index, after, limit).await,
             Node::Past(state, directory) => {
                 let (past, directory) = self.states.get(state, directory)?;
@@ -323,6 +376,7 @@ impl Volume for WithPast {
             Node::VirtualDir(VirtualDir::Top) => Ok(Ino::ROOT),
             Node::VirtualDir(VirtualDir::Points) => Ok(VirtualDir::Top.ino()),
             Node::System(index) => self.system()?.parent_of(index),
+            Node::Conflict(index) => self.conflict_files()?.parent_of(index),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 if ino == Ino::ROOT {
@@ -352,7 +406,7 @@ impl Volume for WithPast {
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
         match Node::of(ino) {
             Node::Present => self.present.metadata_value(ino, key).await,
-            Node::VirtualDir(_) | Node::System(_) => {
+            Node::VirtualDir(_) | Node::System(_) | Node::Conflict(_) => {
                 Err(Error::not_found("no such metadata key").with("key", key))
             }
             Node::Past(state, ino) => {
@@ -365,7 +419,7 @@ impl Volume for WithPast {
     async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
         match Node::of(ino) {
             Node::Present => self.present.metadata_keys(ino).await,
-            Node::VirtualDir(_) | Node::System(_) => Ok(Vec::new()),
+            Node::VirtualDir(_) | Node::System(_) | Node::Conflict(_) => Ok(Vec::new()),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 past.metadata_keys(ino).await
@@ -388,7 +442,7 @@ impl Volume for WithPast {
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
         match Node::of(ino) {
             Node::Present => self.present.versions(ino, limit).await,
-            Node::System(_) => Ok(Vec::new()),
+            Node::System(_) | Node::Conflict(_) => Ok(Vec::new()),
             Node::VirtualDir(_) => Err(directory(NAME)),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
@@ -403,6 +457,7 @@ impl Volume for WithPast {
             Node::VirtualDir(_) => Err(directory(NAME)),
             _ if mode != OpenMode::Read || truncate => Err(read_only()),
             Node::System(index) => self.system()?.open(index).await,
+            Node::Conflict(index) => self.conflict_files()?.open(index),
             Node::Past(state, in_part) => {
                 let (past, in_state) = self.states.get(state, in_part)?;
                 let file = past.open(in_state, mode, false).await?;
@@ -424,7 +479,7 @@ impl Volume for WithPast {
 
 impl WithPast {
     /// Lists the root directory, omitting a stored entry named `.nexus`, which the virtual
-    /// directory hides.
+    /// directory hides, and adding the link to the conflicts if there are any.
     async fn root(
         &self,
         after: Option<&str>,
@@ -436,9 +491,18 @@ impl WithPast {
         if let [only] = &page[..]
             && only.name() == NAME
         {
-            return list(Some(NAME)).await;
+            page = list(Some(NAME)).await?;
         }
         page.retain(|entry| entry.name() != NAME);
+        if let Some(files) = &self.conflicts
+            && after.is_none_or(|after| after < conflicts::LINK)
+            && let Err(at) = page.binary_search_by(|entry| entry.name().cmp(conflicts::LINK))
+            && (at < page.len() || page.is_empty())
+            && let Some(link) = Box::pin(files.link()).await?
+        {
+            page.insert(at, link);
+            page.truncate(limit);
+        }
         Ok(page)
     }
 }

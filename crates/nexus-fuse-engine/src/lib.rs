@@ -21,7 +21,7 @@
 //! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | the request handlers |
 //! | `locks`, `mappings` | `flock` and `fcntl` locks shared by all mounts of a zone |
 //! | `stale_retry` | files that are replaced while a program is opening them |
-//! | `history` | the unlisted directories `.nexus/at` and `/__sys__` |
+//! | `history` | the unlisted directories `.nexus/at`, `.nexus/conflicts` and `/__sys__` |
 //! | `zones` | the zones that are mounted inside the zone |
 //! | `callers` | identifying the calling program |
 //! | `coherence` | invalidating the kernel's caches after changes made elsewhere |
@@ -54,6 +54,8 @@ mod xattrs;
 mod zones;
 
 pub use mount::Mount;
+#[doc(hidden)]
+pub use nexus_types::Conflicts;
 pub use nexus_types::PastContent;
 pub use options::{Locks, Options};
 pub use volume::{

@@ -78,10 +78,12 @@ impl Core {
         // The kernel may cache the listing; it lists again when the modification time changes. That
         // time shows no change of roles, so the listing also expires. The attributes of a mount
         // point show neither changes nor a loss of access in its zone.
+        let conflicts = self.conflicts.as_ref();
         let is_kept = self.never_changes(Ino(ino.0))
-            || self
-                .directories
-                .keeps_listing(Ino(ino.0), self.options.cache_for);
+            || !conflicts.is_some_and(|it| it.affects(Ino(ino.0)))
+                && self
+                    .directories
+                    .keeps_listing(Ino(ino.0), self.options.cache_for);
         let flags = match (stat.mount, is_kept) {
             (true, _) => FopenFlags::empty(),
             (false, false) => FopenFlags::FOPEN_CACHE_DIR,

@@ -19,7 +19,7 @@ use tokio::task::{JoinError, spawn_blocking};
 use crate::bridge::Bridge;
 use crate::coherence::Coherence;
 use crate::filesystem::ZoneFilesystem;
-use crate::history::{States, System, WithPast};
+use crate::history::{ConflictFiles, States, System, WithPast};
 use crate::mounted::Core;
 use crate::options::Options;
 use crate::volume::Volume;
@@ -80,7 +80,9 @@ impl Mount {
         let runtime = Handle::current();
         let begin = volume.revision().await?;
         let states = Arc::new(States::new(volume.now()));
+        let conflicts = volume.conflicts();
         let zones = WithZones::new(volume);
+        let conflicts = conflicts.map(|it| Arc::new(ConflictFiles::new(it, zones.clone())));
         let mount_points = zones.table();
         let volume: Arc<dyn Volume> = if zones.is_past() {
             options.read_only = true;
@@ -90,6 +92,7 @@ impl Mount {
                 present: Arc::new(zones),
                 states: Arc::clone(&states),
                 system: system.map(|files| Arc::new(System::new(files))),
+                conflicts: conflicts.clone(),
             })
         };
         let bridge = Bridge::new(runtime, options.requests_max, options.request_deadline);
@@ -97,6 +100,7 @@ impl Mount {
         let core = Arc::new(Core {
             volume,
             states,
+            conflicts,
             options: Arc::new(options),
             files: Default::default(),
             directories: Default::default(),
@@ -114,7 +118,7 @@ impl Mount {
         let at = directory.clone();
         let (kernel, connection) = blocking(move || attach(filesystem, &at, &config)).await?;
         tracing::info!(directory = %directory.display(), "mounted");
-        mount_points.notify_through(kernel.notifier());
+        mount_points.notify_through(kernel.notifier(), &directory);
         let (volume, news) = (Arc::clone(&core.volume), Arc::clone(&core.news));
         let coherence = Coherence::start(volume, news, kernel.notifier(), begin);
         Ok(Self {

@@ -8,7 +8,7 @@ use fuser::Errno;
 use crate::bridge::FuseResult;
 use crate::coherence::Invalidator;
 use crate::files::Files;
-use crate::history::States;
+use crate::history::{ConflictFiles, States};
 use crate::listing::Directories;
 use crate::locks::held::Locks;
 use crate::options::{self, Options};
@@ -20,6 +20,7 @@ use crate::volume::{Caller, Volume};
 pub(crate) struct Core {
     pub(crate) volume: Arc<dyn Volume>,
     pub(crate) states: Arc<States>,
+    pub(crate) conflicts: Option<Arc<ConflictFiles>>,
     pub(crate) options: Arc<Options>,
     pub(crate) files: Arc<Files>,
     pub(crate) directories: Arc<Directories>,

@@ -15,8 +15,8 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, FileLock, Ino, KeyPresence, NewInode, OpenMode, QuotaUse, Record, Replace,
-    Replicated, SetAttributes, Stat, Version,
+    At, Conflicts, DirEntry, FileLock, Ino, KeyPresence, NewInode, OpenMode, QuotaUse, Record,
+    Replace, Replicated, SetAttributes, Stat, Version,
 };
 
 mod past;
@@ -159,6 +159,12 @@ pub trait Volume: Send + Sync + 'static {
         _until: Revision,
     ) -> BoxStream<'static, Result<Record>> {
         stream::empty().boxed()
+    }
+
+    /// Returns the way to the conflicts in this zone and in those that are mounted in it.
+    #[doc(hidden)]
+    fn conflicts(&self) -> Option<Arc<dyn Conflicts>> {
+        None
     }
 
     /// Opens the zone that is mounted on `point`, a directory with the attribute

@@ -22,6 +22,7 @@ use crate::volume::{Caller, Name, Volume, VolumeFile, different_zones};
 
 use file::{MovableFile, Opened};
 use table::{Entered, Table, ZoneId};
+pub(crate) use table::{Evidence, Place};
 
 mod file;
 mod renaming;
@@ -153,6 +154,9 @@ impl WithZones {
 
     fn shown(&self, within: &Located, mut stat: Stat) -> Result<Stat> {
         stat.ino = self.table.shown(within.zone.as_deref(), stat.ino)?;
+        if stat.is_dir() {
+            self.table.note_directory(stat.ino);
+        }
         Ok(stat)
     }
 

@@ -13,7 +13,7 @@ use nexus_fs::{
     At, DirEntry, FeedQuery, FileLock, Handle, Ino, KeyPresence, Locker, LogQuery, NewInode,
     OpenMode, QuotaUse, Record, Replace, Session, SetAttributes, Stat, Version,
 };
-use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeFile};
+use nexus_fuse_engine::{Caller, Conflicts, MountedVolume, Name, PastVolume, Volume, VolumeFile};
 use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
 
 use crate::local_past::LocalPast;
@@ -26,6 +26,7 @@ pub struct LocalVolume {
     /// Holds the locks of the programs that use the mount.
     locker: Arc<Locker>,
     enter: Option<EnterZone>,
+    conflicts: Option<Arc<dyn Conflicts>>,
 }
 
 /// Opens the zone that is mounted on an inode.
@@ -42,6 +43,7 @@ impl LocalVolume {
             session,
             locker,
             enter: None,
+            conflicts: None,
         }
     }
 
@@ -51,6 +53,16 @@ impl LocalVolume {
     pub fn entering_with(self, enter: EnterZone) -> Self {
         Self {
             enter: Some(enter),
+            ..self
+        }
+    }
+
+    /// Lets the mount show the conflicts of the eventual zones that are mounted in this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_conflicts(self, conflicts: Arc<dyn Conflicts>) -> Self {
+        Self {
+            conflicts: Some(conflicts),
             ..self
         }
     }
@@ -65,7 +77,12 @@ impl Volume for LocalVolume {
             session: self.session.acting_for(session, program),
             locker: Arc::clone(&self.locker),
             enter: self.enter.clone(),
+            conflicts: self.conflicts.clone(),
         })
+    }
+
+    fn conflicts(&self) -> Option<Arc<dyn Conflicts>> {
+        self.conflicts.clone()
     }
 
     async fn enter(&self, point: Ino) -> Result<MountedVolume> {

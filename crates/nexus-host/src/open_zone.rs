@@ -184,8 +184,8 @@ impl OpenZone {
     /// Opens automation. This runs before any protocol or mount is served, so that no operation
     /// bypasses a hook.
     async fn open_automation(&mut self, environment: &Environment) -> Result<()> {
-        // Automation would let other sites run programs and send requests from this one.
-        if self.federation.check_not_confined().is_err() {
+        // A shared zone has no read hooks, and its followers forward everything else.
+        if self.federation.follows() {
             return Ok(());
         }
         if self.stores.is_read_only {
@@ -201,6 +201,10 @@ impl OpenZone {
         };
         if environment.is_copy() {
             ground.means.detach();
+        }
+        // Other sites could otherwise run programs and send requests from this one.
+        if self.federation.check_not_confined().is_err() {
+            ground.means.confine(self.federation.is_shared());
         }
         self.automation = Some(Arc::new(Automation::open(ground).await?));
         let counts = AutomationCounts(Arc::clone(&environment.automation.counts));

@@ -300,8 +300,10 @@ async fn relist(
             listed.description.clone_from(&zone.description);
             (listed.quota, listed.bucket) = (zone.quota, storage.bucket_url());
             listed.storage_quota = zone.storage_quota;
+            // With a holder, the site would replace the restored copy with that of the other sites.
+            listed.holder = None;
             if is_copy {
-                (listed.voter, listed.holder) = (None, None);
+                listed.voter = None;
                 (listed.is_frozen, listed.is_site_removed) = (false, false);
             }
             if let Some(id) = &zone.id_in_bucket {

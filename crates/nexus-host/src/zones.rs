@@ -7,11 +7,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use nexus_api::RestoreReport;
 use nexus_app::{App, Services, ZoneHost};
-use nexus_fs::{Stores, Zone};
+use nexus_fs::{ExportOptions, Stores, Zone};
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_placement::RootFacts;
 use nexus_platform::folders::{ZONES, disk_space};
-use nexus_service_api::Clock;
+use nexus_service_api::{Clock, Context, Principal};
 use nexus_services::identity::InForce;
 use nexus_services::rates::Rates;
 use nexus_services::zones::ListedZone;
@@ -93,6 +93,14 @@ impl ZoneStores {
 
     fn backend(&self) -> &dyn Backend {
         &*self.environment.storage.backend
+    }
+
+    /// A site's replica is prepared on this node's disk, wherever the other zones are.
+    fn backend_to_stage(&self, zone: &ListedZone) -> &dyn Backend {
+        match &self.environment.storage.sites {
+            Some((sites, _)) if zone.is_shared() => &**sites,
+            _ => self.backend(),
+        }
     }
 
     pub(crate) fn capabilities(&self) -> Capabilities {
@@ -209,7 +217,8 @@ impl ZoneHost for ZoneStores {
                 "this node keeps its zones in memory, and cannot restore one; use a node with a data folder",
             ));
         }
-        let open = self.backend().stage(staged).await?;
+        let backend = self.backend_to_stage(staged);
+        let open = backend.stage(staged).await?;
         let report = async {
             let report = import_stream(&open.stores, name, archive).await?;
             if let Some(replaced) = replaced {
@@ -219,8 +228,31 @@ impl ZoneHost for ZoneStores {
         };
         let report = Box::pin(report).await;
         let report = open.close_after(report).await;
-        self.backend().release(staged).await;
+        backend.release(staged).await;
         report
+    }
+
+    async fn import_detached(
+        &self,
+        staged: &ListedZone,
+        zone: &ListedZone,
+    ) -> Result<RestoreReport> {
+        let source = self.backend_to_stage(zone).stage(zone).await?;
+        let report = async {
+            let bare = open_bare(&source.stores, &zone.name).await?;
+            let who = Principal {
+                zone: zone.name.clone(),
+                ..Principal::system()
+            };
+            let files = bare.session(Context::new(Arc::new(who)));
+            let report = match files.export_zone(ExportOptions { secrets: true }).await {
+                Ok(archive) => self.import(staged, &zone.name, archive, None).await,
+                Err(error) => Err(error),
+            };
+            bare.close().await.and(report)
+        };
+        let report = Box::pin(report).await;
+        source.close_after(report).await
     }
 
     async fn can_resume_import(&self, staged: &ListedZone) -> Result<bool> {

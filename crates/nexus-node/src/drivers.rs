@@ -160,9 +160,20 @@ fn plugin_engine() -> Result<Option<Arc<dyn PluginEngine>>> {
 /// Lets a running node hold replicas of zones that span sites, if it can.
 pub(crate) fn add_sites(config: &Config, storage: &mut Storage) {
     #[cfg(feature = "driver-raft")]
-    if config.stores.metastore.scheme() == "redb" && !config.read_only {
-        let groups = Arc::new(nexus_backends::sites::Groups::new(config.clone()));
-        storage.sites = Some((groups.clone(), groups));
+    {
+        let mut config = config.clone();
+        // A replica's Raft log and rows are never in the database.
+        if stores::is_database(&config.stores.metastore) {
+            config.stores.metastore = stores::bare("redb");
+        }
+        if stores::is_database(&config.stores.objects) {
+            config.stores.objects = stores::bare("local");
+        }
+        if config.stores.metastore.scheme() == "redb" && !config.read_only {
+            let groups = nexus_backends::sites::Groups::new(config, storage.records.clone());
+            let groups = Arc::new(groups);
+            storage.sites = Some((groups.clone(), groups));
+        }
     }
     let _ = (config, storage);
 }

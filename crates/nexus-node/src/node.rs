@@ -404,7 +404,8 @@ async fn open(config: &Config, database: Option<Database>, serves: bool) -> Resu
     environment.compresses = config.compresses.unwrap_or(database.is_none());
     if let Some(database) = database {
         environment.storage.backend = database.backend;
-    } else if serves {
+    }
+    if serves {
         drivers::add_sites(config, &mut environment.storage);
     }
     OpenNode::open(environment, lock).await

@@ -276,7 +276,9 @@ impl Planner {
     /// Returns the replica that takes over at once, if the leader cannot go on.
     pub(crate) fn successor(&mut self, zone: &Zone<'_>) -> Option<NodeId> {
         let leader = self.nodes.get(&zone.entry.at.leader);
-        if leader.is_some_and(|it| it.can_lead(zone) || it.health == Health::Unknown) {
+        if zone.entry.at.is_held
+            || leader.is_some_and(|it| it.can_lead(zone) || it.health == Health::Unknown)
+        {
             return None;
         }
         let successor = self.best_leader(zone, |node| self.has_data(zone, node))?;

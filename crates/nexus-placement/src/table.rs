@@ -40,7 +40,7 @@ pub struct Assignment {
     pub former_replicas: usize,
     /// Whether the leader has yet to be made the only voter, after the loss of a quorum.
     pub is_recovering: bool,
-    /// Whether the leader holds the site's replica of a zone that spans sites. Such a zone never moves.
+    /// Whether the leader holds the site's replica of a zone that spans sites. The planner never moves it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_held: bool,
     /// Set while the zone is closed because it is idle.

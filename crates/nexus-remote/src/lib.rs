@@ -19,6 +19,7 @@
 //! | `content_cache` | the contents of files on the local disk |
 //! | `remote_file` | one open of a file by the kernel |
 //! | `past` | past states of the zone |
+//! | `conflicts` | the conflicts of eventual zones |
 //! | `write_ahead_log` | the unflushed writes of a file |
 //! | `covered` | a set of byte ranges |
 //! | `locks` | `flock` and `fcntl` locks, which the node holds for all mounts |
@@ -29,6 +30,7 @@
 //! | `convert` | conversions between client and filesystem types |
 #![deny(missing_docs)]
 
+mod conflicts;
 mod content_cache;
 mod convert;
 mod covered;
@@ -48,6 +50,7 @@ mod volume;
 mod write_ahead_log;
 mod write_behind;
 
+pub use conflicts::conflicts_of;
 pub use content_cache::ContentCache;
 pub use volume::{Options, RemoteVolume};
 pub use write_behind::WriteBehindVolume;

@@ -180,18 +180,21 @@ impl Locks {
     }
 }
 
-/// Renews the lease periodically until the locks are dropped.
+/// Renews or replaces the lease until the locks are dropped. The node knows its mounts by their leases.
 async fn renew(locks: Weak<Locks>) {
     loop {
         tokio::time::sleep(RENEW_EVERY).await;
         let Some(locks) = locks.upgrade() else { return };
-        let Some(locker) = locks.state.lock().locker else {
-            continue;
+        let renewing = async {
+            let locker = locks.locker().await?;
+            if !locks.inodes.keep_locker_alive(locker).await? {
+                locks.ended(locker);
+                locks.locker().await?;
+            }
+            Ok::<_, Error>(())
         };
-        let known = locks.inodes.keep_locker_alive(locker);
-        match tokio::time::timeout(RENEW_EVERY, known).await {
-            Ok(Ok(true)) => {}
-            Ok(Ok(false)) => locks.ended(locker),
+        match tokio::time::timeout(RENEW_EVERY, renewing).await {
+            Ok(Ok(())) => {}
             failed => tracing::debug!(?failed, "cannot renew the lease on file locks"),
         }
     }

@@ -12,10 +12,11 @@ use nexus_fuse_engine::{
 };
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode, QuotaUse, Record,
-    Replace, Replicated, SetAttributes, Stat, Version,
+    At, Conflicts, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode,
+    QuotaUse, Record, Replace, Replicated, SetAttributes, Stat, Version,
 };
 
+use crate::conflicts::conflicts_of;
 use crate::convert;
 use crate::directory_cache::{DirectoryCache, Found};
 use crate::feed;
@@ -524,6 +525,12 @@ impl Volume for RemoteVolume {
         self.shared.prefetching.invalidate_all();
         self.cache().clear();
         feed::changes_until(self.client.clone(), after, until)
+    }
+
+    fn conflicts(&self) -> Option<Arc<dyn Conflicts>> {
+        let id = format!("{}.conflicts", self.shared.request_id);
+        let client = self.shared.client.clone().with_header("x-request-id", &id);
+        client.ok().map(conflicts_of)
     }
 
     async fn enter(&self, point: Ino) -> Result<MountedVolume> {

@@ -16,8 +16,8 @@ use futures::stream::BoxStream;
 use nexus_fuse_engine::{Caller, MountedVolume, Name, RenameAcross, Volume, VolumeFile};
 use nexus_kernel::{Kind, Outcome, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode, QuotaUse, Record,
-    Replace, Replicated, SetAttributes, Stat, Version,
+    At, Conflicts, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode,
+    QuotaUse, Record, Replace, Replicated, SetAttributes, Stat, Version,
 };
 
 use crate::volume::{RemoteVolume, missing};
@@ -391,4 +391,5 @@ impl Volume for WriteBehindVolume {
     fn now(&self) -> Timestamp;
     fn is_own(&self, record: &Record) -> bool;
     fn shares_locks(&self) -> bool;
+    fn conflicts(&self) -> Option<Arc<dyn Conflicts>>;
 }

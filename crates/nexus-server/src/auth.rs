@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use http::HeaderMap;
 use http::request::Parts;
 use http_body_util::Limited;
@@ -27,7 +28,7 @@ use crate::issuer::with_challenge;
 use crate::observe::RequestId;
 use crate::protocol::Protocol;
 use crate::recheck::Recheck;
-use crate::shared::{FromMember, Shared, Via};
+use crate::shared::{FromMember, FromSite, Shared, Via};
 use crate::{audit, tickets};
 
 /// The maximum length of a session name or a request id, in bytes.
@@ -93,6 +94,16 @@ pub(crate) fn attach(shared: &Shared, parts: &mut Parts, context: Context) -> Re
     if let Some(idempotency) = named_change(shared, parts)? {
         parts.extensions.insert(idempotency);
     }
+    if parts.extensions.get::<FromMember>().is_some()
+        && let Some(header) = parts.headers.get(nexus_dispatch::ORIGINAL_REQUEST_HEADER)
+    {
+        let request = BASE64_URL_SAFE_NO_PAD.decode(header.as_bytes());
+        let request = request.map_err(|_| {
+            Error::invalid("a forwarded request cannot be read; run the same version at all sites")
+        })?;
+        let original = crate::shared::OriginalRequest(request);
+        parts.extensions.insert(original);
+    }
     if let Some(via) = via(parts)? {
         parts.extensions.insert(via);
     }
@@ -150,10 +161,14 @@ async fn member_context(shared: &Shared, parts: &Parts) -> Result<Context> {
         .headers
         .get(MEMBER_CALLER_HEADER)
         .and_then(|value| value.to_str().ok());
-    let context = shared
+    let mut context = shared
         .site()?
         .authenticate_member(caller.unwrap_or_default())
         .await?;
+    if parts.extensions.get::<FromSite>().is_some() {
+        let described = Principal::clone(&context.principal);
+        context.principal = Arc::new(described.vouched_for_by_other_site());
+    }
     audit::note_caller(&context.principal);
     with_headers(shared, parts, context)
 }

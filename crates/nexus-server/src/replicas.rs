@@ -19,7 +19,7 @@ use crate::front::serve_in_other;
 use crate::protocol::Protocol;
 use crate::request_body::complete_or_failing;
 use crate::request_class::RequestClass;
-use crate::shared::{Common, FromMember};
+use crate::shared::{Common, FromMember, FromSite};
 
 /// One connection carries the requests and watches of all clients of a site.
 const STREAMS_MAX: u32 = 100_000;
@@ -71,6 +71,7 @@ async fn respond(
         ));
     }
     request.extensions_mut().insert(FromMember);
+    request.extensions_mut().insert(FromSite);
     let change =
         (RequestClass::of(&request) == RequestClass::Change).then(ConsistencyLevel::of_change);
     let level = change.unwrap_or_else(ConsistencyLevel::now);

@@ -18,9 +18,17 @@ use crate::shared_memory::Regions;
 #[derive(Clone)]
 pub(crate) struct Via(pub(crate) Vec<u64>);
 
+/// What identified a request at the site that has forwarded it, as a request extension.
+#[derive(Clone)]
+pub(crate) struct OriginalRequest(pub(crate) Vec<u8>);
+
 /// Marks a request that another member of the cluster has made itself, as a request extension.
 #[derive(Clone, Copy)]
 pub(crate) struct FromMember;
+
+/// Marks a [`FromMember`] request that comes from another site of its zone, as a request extension.
+#[derive(Clone, Copy)]
+pub(crate) struct FromSite;
 
 /// A zone, together with the server state that all zones share. Handlers receive it as a request
 /// extension.
@@ -103,6 +111,9 @@ impl Shared {
         let mut idempotency = request.get::<Idempotency>().cloned();
         if let (Some(name), Some(body)) = (&mut idempotency, body) {
             name.request.extend(blake3::hash(body).as_bytes());
+        }
+        if let (Some(name), Some(original)) = (&mut idempotency, request.get::<OriginalRequest>()) {
+            name.request.clone_from(&original.0);
         }
         let via = request.get::<Via>().map(|via| via.0.clone());
         if via.is_some() && self.services.federation.is_none() && self.services.remote.is_none() {

@@ -102,6 +102,8 @@ pub struct Revocation {
     /// [`Principal`] is a released struct, and cannot gain a field.
     guest: Option<Arc<Guest>>,
     pub(crate) home: Option<Arc<(Placement, Home)>>,
+    delegation: Option<Arc<crate::Delegation>>,
+    is_from_other_site: bool,
 }
 
 impl Revocation {
@@ -115,6 +117,13 @@ impl Revocation {
     #[must_use]
     pub fn is_shared(&self) -> bool {
         Arc::strong_count(&self.is_revoked) > 1
+    }
+
+    /// Returns whether both flags belong to the same credential.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_clone_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.is_revoked, &other.is_revoked)
     }
 
     /// Returns whether the credential has been invalidated.
@@ -155,11 +164,41 @@ impl Principal {
     #[must_use]
     pub fn visiting(self, guest: Guest) -> Self {
         let revocation = Revocation {
-            is_revoked: Arc::default(),
             guest: Some(Arc::new(guest)),
-            home: None,
+            ..Revocation::default()
         };
         Self { revocation, ..self }
+    }
+
+    /// Records the delegation behind a key that only another site of the zone knows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn delegated_elsewhere(mut self, delegation: crate::Delegation) -> Self {
+        self.revocation.delegation = Some(Arc::new(delegation));
+        self
+    }
+
+    /// Returns the delegation of a key that was [delegated elsewhere](Self::delegated_elsewhere).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn delegation_elsewhere(&self) -> Option<&crate::Delegation> {
+        self.revocation.delegation.as_deref()
+    }
+
+    /// Marks a principal that another site of the zone has described, and that this node has not
+    /// authenticated.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn vouched_for_by_other_site(mut self) -> Self {
+        self.revocation.is_from_other_site = true;
+        self
+    }
+
+    /// Returns whether the principal is [only described](Self::vouched_for_by_other_site).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_from_other_site(&self) -> bool {
+        self.revocation.is_from_other_site
     }
 
     /// Returns the terms of the visit, if the principal came from another zone through a mount.

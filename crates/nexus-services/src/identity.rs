@@ -25,6 +25,7 @@ use crate::rates::Rates;
 use store::KeyStore;
 
 mod agents;
+mod credentials;
 mod delegation;
 mod departures;
 mod directory;
@@ -35,6 +36,7 @@ mod oauth_tokens;
 mod passwords;
 mod people;
 mod record;
+mod revocations;
 mod roster;
 mod rules;
 mod s3_credentials;
@@ -47,6 +49,8 @@ mod store;
 mod users;
 
 pub use crate::profile::{EntryKind, Profile};
+#[doc(hidden)]
+pub use credentials::{Credentials, ZoneCopy};
 #[doc(hidden)]
 pub use departures::{Identity, Standing};
 pub use directory::{AccountListener, Directory, Entry, EntryChange, Listing};
@@ -268,6 +272,9 @@ impl KeyService for Keys {
     }
 
     fn delegation(&self, who: &Principal) -> Option<Delegation> {
+        if let Some(delegation) = who.delegation_elsewhere() {
+            return Some(delegation.clone());
+        }
         let key_id = who.key_id.as_ref().filter(|id| who.id.ends_with(*id))?;
         let table = self.store.table.load();
         let key = table.get(key_id)?;

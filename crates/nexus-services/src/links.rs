@@ -211,6 +211,22 @@ impl Links {
         Ok(describe(id, &link))
     }
 
+    /// Returns the ids of all stored links.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ids(&self) -> Vec<String> {
+        self.links.all().keys().cloned().collect()
+    }
+
+    /// Removes a link that another site of the zone has revoked, if this site has it.
+    #[doc(hidden)]
+    pub async fn end(&self, id: &str) -> Result<()> {
+        match self.links.get(id) {
+            Some(_) => self.links.remove(&Context::system(), id).await,
+            None => Ok(()),
+        }
+    }
+
     /// Resolves a token to its path and to the context in which to read it. That context may allow
     /// more than reading, so pass it only to a front end that does nothing but read.
     ///

@@ -46,7 +46,7 @@ pub struct ListedZone {
     /// This node's part in the zone's Raft group, if that group spans sites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voter: Option<Voter>,
-    /// In a cluster, the member that is the `voter`. No other member stores the zone meanwhile.
+    /// In a cluster or on a database, the node that is the `voter`. Nothing else stores the zone meanwhile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder: Option<Holder>,
     /// Whether other sites could store rows and keys in the zone. It outlasts `voter` until this site's
@@ -71,10 +71,13 @@ pub struct ListedZone {
 /// The member of a cluster that holds the site's replica of a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// The member's id.
+    /// The member's id, or 0 for a node that has a database to itself.
     pub node: u64,
     /// Whether the site has left, and the member is returning its copy to the cluster.
     pub is_returning: bool,
+    /// Whether the site has given this replica up, and is fetching another from the other sites.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_replaced: bool,
 }
 
 /// The kinds of voter in a Raft group that spans sites.

@@ -1,5 +1,6 @@
 //! The algorithm of one site. It has no tasks, timers or network, so a test can drive it step by step.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nexus_kernel::{Error, Result};
@@ -7,13 +8,17 @@ use nexus_macros::declare_send;
 
 use crate::records::{Author, Barrier, Entry, Row, State, Update, ancestors};
 use crate::store::{Batch, Pause, Slot, Store};
+use crate::units::is_git_store;
 use crate::vector::{Dot, Vector};
 
 mod applying;
+mod clashes;
 mod comparing;
+mod grouping;
 mod merging;
 mod moving;
 mod offering;
+mod placing;
 mod replaying;
 mod scanning;
 
@@ -37,6 +42,9 @@ pub(crate) struct Engine {
     compared: Vector,
     /// The files that recently lost their names here.
     removed: Vec<moving::Removed>,
+    renames: clashes::Renames,
+    /// The anchors of the repositories that are too large to be units.
+    pub oversized: BTreeSet<String>,
     /// Whether the stored state may differ, because a commit was interrupted.
     is_stale: bool,
 }
@@ -51,6 +59,8 @@ impl Engine {
             origin,
             compared: Vector::default(),
             removed: Vec::new(),
+            renames: clashes::Renames::default(),
+            oversized: BTreeSet::new(),
             is_stale: false,
         })
     }
@@ -109,10 +119,7 @@ impl Engine {
     }
 
     fn next_dot(&self, batch: &mut Batch) -> Dot {
-        let dot = Dot {
-            origin: self.origin,
-            counter: batch.state.vector.of(self.origin) + 1,
-        };
+        let dot = batch.state.vector.next_of(self.origin);
         batch.state.vector.add([dot]);
         dot
     }
@@ -129,6 +136,8 @@ impl Engine {
                 role,
             }));
         }
+        let may_be_object =
+            row.heads.is_empty() && nexus_tree::path::names(&row.path).any(is_git_store);
         let (path, heads) = (row.path.clone(), row.heads.clone());
         Ok(Update {
             id,
@@ -138,6 +147,7 @@ impl Engine {
             by: Author::default(),
             barriers,
             moved_from: None,
+            seen: may_be_object.then(|| batch.state.vector.clone()),
         })
     }
 
@@ -177,6 +187,7 @@ impl Batch {
         row.context = row.context.beyond(&self.state.vector);
         self.bytes += ROW_BYTES;
         for head in &row.heads {
+            self.bytes += head.unit.as_ref().map_or(0, prost::Message::encoded_len);
             self.bytes += head.roles.iter().map(|it| it.text.len()).sum::<usize>();
             self.bytes += head
                 .value

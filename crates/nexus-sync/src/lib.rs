@@ -7,9 +7,10 @@
 //! | --- | --- |
 //! | `vector`, `appends`, `records`, `messages` | What is stored and sent |
 //! | `rules` | Which versions of a path survive, and which of them wins |
+//! | `units` | Repositories and databases, whose files share one row |
 //! | `engine`, `store` | The algorithm, without tasks or a network, and the interface to its storage |
 //! | `zone` | That storage on a real zone |
-//! | `service` | The tasks, the transfer of contents, the status and the conflicts |
+//! | `service` | The tasks, the transfer of contents, the status, the conflicts, and the rules that travel beside the files |
 #![deny(missing_docs)]
 
 mod appends;
@@ -21,6 +22,7 @@ mod service;
 mod store;
 #[cfg(test)]
 mod tests;
+mod units;
 mod vector;
 mod zone;
 

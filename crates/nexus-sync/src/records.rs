@@ -9,13 +9,18 @@ use nexus_tree::records::kind_code;
 use prost::Message;
 
 use crate::appends::Appends;
+use crate::units::Unit;
 use crate::vector::{Dot, Lineage, Vector};
 
 pub(crate) const FILE: u32 = kind_code(FileKind::File);
 pub(crate) const DIRECTORY: u32 = kind_code(FileKind::Directory);
 pub(crate) const SYMLINK: u32 = kind_code(FileKind::Symlink);
-/// The format of the records and the messages.
+/// The kind of a version that stands for a whole [`Unit`]. No inode has it.
+pub(crate) const UNIT: u32 = 100;
+/// The format of the messages, and of the records until all sites know units.
 pub(crate) const FORMAT: u32 = 1;
+/// The format of the records from then on.
+pub(crate) const FORMAT_UNITS: u32 = 2;
 /// The author of the changes that the synchronisation itself makes.
 pub(crate) const SYSTEM: &str = "system:system";
 
@@ -125,6 +130,9 @@ pub(crate) struct Version {
     /// The identities of the file that had moved away when this one took its name.
     #[prost(fixed64, repeated, tag = "18")]
     pub displaced: Vec<u64>,
+    /// Present if the kind is [`UNIT`].
+    #[prost(message, optional, tag = "19")]
+    pub unit: Option<Unit>,
 }
 
 /// What a site knows about a path. A deleted path normally has no row.
@@ -190,6 +198,9 @@ pub(crate) struct Update {
     /// In the first update of a rename, the old path. The last update removes that path.
     #[prost(string, optional, tag = "7")]
     pub moved_from: Option<String>,
+    /// If this may remove a git object, the vector of its site.
+    #[prost(message, optional, tag = "8")]
+    pub seen: Option<Vector>,
 }
 
 /// A content that was in the tree, as a possible base of a merge.
@@ -230,7 +241,7 @@ pub(crate) struct Entry {
 /// The position of a site.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct State {
-    /// [`FORMAT`], or 0 while the present files are still being recorded.
+    /// [`FORMAT`] or [`FORMAT_UNITS`], or 0 while the present files are still being recorded.
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// The updates that the site has applied.
@@ -253,6 +264,9 @@ pub(crate) struct State {
     /// Present from the commit that replays a rename until the rows describe the renamed tree.
     #[prost(message, optional, tag = "8")]
     pub renaming: Option<Rename>,
+    /// The paths at and below which the tree may differ from the rows, although no commit shows it.
+    #[prost(string, repeated, tag = "9")]
+    pub unrecorded: Vec<String>,
 }
 
 /// A rename of another site that this site replays.
@@ -278,6 +292,19 @@ pub(crate) struct Source {
     pub size: u64,
     #[prost(message, required, tag = "4")]
     pub location: Location,
+}
+
+impl Source {
+    /// Names a content, given a revision at which it was at its path unless its location says otherwise.
+    pub(crate) fn new(path: String, value: &Value, at: Option<Location>, revision: u64) -> Self {
+        let aside = at.filter(|it| it.revision != 0);
+        Self {
+            path,
+            etag: value.etag.clone(),
+            size: value.size,
+            location: aside.unwrap_or(Location { inode: 0, revision }),
+        }
+    }
 }
 
 pub(crate) fn hash_of(path: &str) -> String {

@@ -5,6 +5,7 @@ use crate::records::{
     Base, DIRECTORY, FILE, Location, Revoked, Role, Row, SYSTEM, Source, Update, Value, Version,
 };
 use crate::store::Observed;
+use crate::units::{Member, Shape};
 use crate::vector::{Dot, Lineage, Vector};
 
 /// A write keeps this many losers listed. Older ones remain as versions.
@@ -38,6 +39,13 @@ impl Rule {
 /// Returns whether a role takes access away.
 pub(crate) fn is_barrier(text: &str) -> bool {
     text == "stop" || text.starts_with("denied@")
+}
+
+/// Returns the barriers that either list of roles has, and the grants that both have.
+pub(crate) fn narrowed(old: &[String], new: &[String]) -> Vec<String> {
+    let is_kept = |text: &&String| is_barrier(text) || old.contains(text) && new.contains(text);
+    let kept = std::collections::BTreeSet::from_iter(old.iter().chain(new).filter(is_kept));
+    kept.into_iter().cloned().collect()
 }
 
 impl Role {
@@ -96,7 +104,9 @@ impl Version {
 
     /// Returns whether nothing of the other version's content is lost if this one is kept.
     fn absorbs(&self, other: &Self) -> bool {
-        self.value.etag == other.value.etag || self.lineage.contains(other.written)
+        self.value.etag == other.value.etag
+            || self.lineage.contains(other.written)
+            || self.has_files_of(other)
     }
 
     /// Returns the versions that users wrote, and that this one stands for.
@@ -109,13 +119,34 @@ impl Version {
 
     /// Names the content, given a revision at which the version's row was current.
     pub(crate) fn source(&self, path: &str, revision: u64) -> Source {
-        let aside = self.location.filter(|it| it.revision != 0);
-        Source {
-            path: path.to_owned(),
-            etag: self.value.etag.clone(),
-            size: self.value.size,
-            location: aside.unwrap_or(Location { inode: 0, revision }),
+        Source::new(path.to_owned(), &self.value, self.location, revision)
+    }
+
+    /// Names the content of a file, or those of a unit's members, and says whether the site had each.
+    pub(crate) fn sources(&self, path: &str, revision: u64) -> Vec<(Source, bool)> {
+        if self.unit.is_none() && !self.is_directory() {
+            return vec![(self.source(path, revision), self.location.is_some())];
         }
+        let files = self.members().iter().filter(|it| !it.is_directory());
+        let source = |it: &Member| (it.source(Shape::of(path), revision), it.location.is_some());
+        files.map(source).collect()
+    }
+
+    /// Returns the contents that are kept outside the tree.
+    pub(crate) fn asides(&self) -> impl Iterator<Item = (&Value, Location)> {
+        let members = self.members().iter().map(|it| (&it.value, it.location));
+        let all = members.chain([(&self.value, self.location)]);
+        all.filter_map(|(value, at)| Some((value, at.filter(|it| it.inode != 0)?)))
+    }
+
+    /// Returns the version as another site's, whose locations mean nothing here.
+    pub(crate) fn unlocated(&self) -> Self {
+        let mut version = self.clone();
+        version.location = None;
+        for member in version.members_mut() {
+            member.location = None;
+        }
+        version
     }
 }
 
@@ -129,6 +160,37 @@ impl Row {
 
     pub(crate) fn winner(&self) -> Option<&Version> {
         self.heads.last()
+    }
+
+    /// Returns the winner if it is a unit.
+    pub(crate) fn unit(&self) -> Option<&Version> {
+        self.winner().filter(|it| it.unit.is_some())
+    }
+
+    /// Returns whether a path lies in the unit that this row has in the tree.
+    pub(crate) fn has_member(&self, path: &str) -> bool {
+        self.unit().is_some() && Shape::of(&self.path).name_of(path).is_some()
+    }
+
+    /// Returns what the tree has if the row describes it.
+    pub(crate) fn observed(&self) -> Option<Observed> {
+        self.winner().map(|it| Observed {
+            value: it.value.clone(),
+            roles: self.role_texts(),
+            author: it.author.clone(),
+            unit: it.unit.clone(),
+            clock: None,
+        })
+    }
+
+    /// Returns the row after a removal of all its versions.
+    pub(crate) fn emptied(&self) -> Self {
+        let mut row = Self {
+            heads: Vec::new(),
+            ..self.clone()
+        };
+        row.context.add(self.dots());
+        row
     }
 
     pub(crate) fn is_directory(&self) -> bool {
@@ -162,10 +224,7 @@ impl Row {
             .iter()
             .filter(|head| !self.has_seen(vector, head.dot))
         {
-            row.insert(Version {
-                location: None,
-                ..head.clone()
-            });
+            row.insert(head.unlocated());
         }
         let alive = row.dots();
         row.heads
@@ -379,19 +438,17 @@ impl Row {
             .winner()
             .map(|it| (it.former.clone(), it.displaced.clone()));
         let (former, displaced) = inherited.unwrap_or_default();
+        let (time, outranked) = seen.clock.map_or((time, &self.heads), |it| (it, &heads));
         let mut version = Version {
             dot,
             written: dot,
-            clock: self
-                .heads
-                .iter()
-                .map(|it| it.clock + 1)
-                .fold(time, i64::max),
+            clock: outranked.iter().map(|it| it.clock + 1).fold(time, i64::max),
             author: seen.author,
             identities: self.identities(dot, seen.value.kind == DIRECTORY),
             former,
             displaced,
             value: seen.value,
+            unit: seen.unit,
             revoked: self.revoked(),
             kept: heads.iter().map(|it| it.dot).collect(),
             location: Some(Location::default()),
@@ -422,22 +479,26 @@ impl Row {
             .collect();
         version.roles.extend(added);
         if !version.is_directory() {
-            version.lineage = self.lineage();
-            version
-                .lineage
-                .push(self.winner().map(|it| it.dot).unwrap_or_default(), dot);
-            let same = self
-                .winner()
-                .filter(|it| it.value.etag == version.value.etag);
-            version.appends = same.and_then(|it| it.appends.clone());
-            // A change of attributes must not outrank a concurrent edit.
-            if let Some(same) = same.filter(|it| it.inputs.is_empty()) {
-                (version.written, version.clock) = (same.written, same.clock);
-                (version.author, version.site) = (same.author.clone(), same.site.clone());
-                version.renamed_from.clone_from(&same.renamed_from);
-            }
+            self.inherit_content(&mut version);
         }
         heads.push(version);
         heads
+    }
+
+    /// Relates the content of a new version to that in the tree.
+    fn inherit_content(&self, version: &mut Version) {
+        version.lineage = self.lineage();
+        let parent = self.winner().map(|it| it.dot).unwrap_or_default();
+        version.lineage.push(parent, version.dot);
+        let same = self
+            .winner()
+            .filter(|it| it.value.etag == version.value.etag);
+        version.appends = same.and_then(|it| it.appends.clone());
+        // A change of attributes must not outrank a concurrent edit.
+        if let Some(same) = same.filter(|it| it.inputs.is_empty()) {
+            (version.written, version.clock) = (same.written, same.clock);
+            (version.author, version.site) = (same.author.clone(), same.site.clone());
+            version.renamed_from.clone_from(&same.renamed_from);
+        }
     }
 }

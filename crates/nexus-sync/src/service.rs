@@ -1,16 +1,18 @@
 //! [`ZoneSync`], which runs the engine of one zone while that zone is in eventual mode.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::{ConflictPage, ListConflicts, ResolveConflict, ZoneStatus};
-use nexus_federation::mechanisms::{Progress, SiteId, SiteLink, Synchroniser};
+use nexus_federation::mechanisms::{
+    Progress, RuleKeeper, RuleKind, SiteId, SiteLink, Synchroniser, Unconfirmed,
+};
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result, Revision};
-use nexus_service_api::Entropy;
+use nexus_service_api::{Context, Entropy};
 use nexus_services::sharing::Shares;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -19,18 +21,25 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::engine::{Cursor, Engine};
-use crate::records::FORMAT;
+use crate::messages::Erasures;
+use crate::records::{FORMAT, FORMAT_UNITS};
 use crate::vector::Vector;
 use crate::zone::ZoneStore;
 
 mod answering;
+mod catching_up;
 mod conflicts;
+mod erasures;
 mod fetching;
 mod pulling;
+mod quotas;
 mod receiving;
 mod revoking;
+mod rulebook;
+mod rules;
 mod status;
 mod tasks;
+mod telling;
 
 type Link = Option<Arc<dyn SiteLink>>;
 
@@ -40,6 +49,7 @@ pub struct ZoneSync {
     /// `None` once the zone is closed. The lock orders changes of the mode.
     parts: tokio::sync::Mutex<Option<Parts>>,
     link: watch::Sender<Link>,
+    keeper: OnceLock<Arc<dyn RuleKeeper>>,
     is_enabled: AtomicBool,
     running: Mutex<Option<(Arc<Site>, JoinHandle<()>)>>,
 }
@@ -65,6 +75,11 @@ pub(crate) struct Site {
     problem: Mutex<Option<String>>,
     /// The engine's vector, for the pulls that wait for it to grow.
     vector: watch::Sender<Vector>,
+    rules: Arc<rulebook::Rulebook>,
+    keeper: OnceLock<Arc<dyn RuleKeeper>>,
+    /// For each kind of rule, the lock that is held while it is reconciled, and why that last failed.
+    reconciling: [tokio::sync::Mutex<()>; rules::KINDS.len()],
+    rule_failures: Mutex<[Option<String>; rules::KINDS.len()]>,
     sites_changed: Notify,
     stopped: CancellationToken,
 }
@@ -95,6 +110,11 @@ struct Other {
     skew: i64,
     /// An event that an administrator should hear of, and its time.
     notice: Option<(&'static str, Instant)>,
+    /// Whether the version that made its last request knows units.
+    knows_units: bool,
+    rules: rulebook::Peer,
+    /// The erasures that both sites had at each page of the present pull, if they had the same.
+    in_step_at: Option<Erasures>,
 }
 
 /// The result of a comparison that had to skip files. It holds while this site lacks the same changes, and
@@ -137,13 +157,14 @@ impl Site {
                 store.tree.metastore.sync().await?;
             }
             0 => return Ok(None),
-            FORMAT => {}
+            FORMAT | FORMAT_UNITS => {}
             _ => {
                 return Err(Error::unsupported(
                     "a newer version of Nexus has synchronised this zone; run that version",
                 ));
             }
         }
+        let rules = rulebook::Rulebook::open(Arc::clone(&store.tree), engine.origin).await?;
         Ok(Some(Arc::new(Self {
             zone: parts.zone.clone(),
             store,
@@ -153,6 +174,10 @@ impl Site {
             receiving: None.into(),
             others: Mutex::default(),
             problem: Mutex::default(),
+            rules,
+            keeper: OnceLock::new(),
+            reconciling: Default::default(),
+            rule_failures: Mutex::default(),
             sites_changed: Notify::new(),
             stopped: CancellationToken::new(),
         })))
@@ -160,6 +185,10 @@ impl Site {
 
     fn link(&self) -> Result<Arc<dyn SiteLink>> {
         self.link.borrow().clone().ok_or_else(not_eventual)
+    }
+
+    fn files(&self) -> Session {
+        self.zone.session(Context::system())
     }
 
     fn other<T>(&self, id: SiteId, with: impl FnOnce(&mut Other) -> T) -> T {
@@ -208,6 +237,7 @@ impl ZoneSync {
             })
             .into(),
             link: watch::Sender::new(None),
+            keeper: OnceLock::new(),
             is_enabled: AtomicBool::new(false),
             running: Mutex::default(),
         };
@@ -228,6 +258,11 @@ impl ZoneSync {
         if self.site().is_err()
             && let Some(site) = Site::open(parts, self.link.subscribe(), enables).await?
         {
+            if let Some(keeper) = self.keeper.get() {
+                site.keeper.get_or_init(|| Arc::clone(keeper));
+                // What changes from now on must reach the other sites. After a failure, a task tries again.
+                _ = site.has_published_all().await;
+            }
             *self.running.lock() = Some((Arc::clone(&site), tokio::spawn(site.run())));
             self.is_enabled.store(true, Ordering::Release);
         }
@@ -268,6 +303,13 @@ impl Synchroniser for ZoneSync {
         self.sites_changed();
     }
 
+    fn keep_rules_with(&self, keeper: Arc<dyn RuleKeeper>) {
+        let keeper = self.keeper.get_or_init(|| keeper);
+        if let Ok(site) = self.site() {
+            site.keeper.get_or_init(|| Arc::clone(keeper));
+        }
+    }
+
     fn is_enabled(&self) -> bool {
         self.is_enabled.load(Ordering::Acquire)
     }
@@ -304,6 +346,9 @@ impl Synchroniser for ZoneSync {
 
     async fn conflicts(&self, files: &Session, request: ListConflicts) -> Result<ConflictPage>;
     async fn resolve(&self, files: &Session, request: ResolveConflict) -> Result<Revision>;
+    async fn version_vector(&self) -> Result<Bytes>;
+    async fn await_vector(&self, vector: Bytes) -> Result<()>;
     async fn progress(&self, revision: Revision) -> Result<Progress>;
+    async fn confirm(&self, kind: RuleKind) -> Result<Vec<(String, Unconfirmed)>>;
     async fn status(&self) -> Result<ZoneStatus>;
 }

@@ -8,17 +8,22 @@ use bytes::Bytes;
 use nexus_kernel::Result;
 
 use crate::records::{Author, Entry, Location, Row, Source, State, Value};
+use crate::units::Unit;
 
 /// Holds back local changes until it is dropped.
 pub(crate) type Pause = Box<dyn Send + Sync>;
 
 /// What the tree has at a path.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Observed {
     pub value: Value,
     /// The sorted texts of the roles.
     pub roles: Vec<String>,
     pub author: String,
+    /// Present if the path is the anchor of a unit, which `value` then describes.
+    pub unit: Option<Unit>,
+    /// Present if the change must not count as later work than its predecessor, which had this clock.
+    pub clock: Option<i64>,
 }
 
 /// A path that may have changed.
@@ -63,7 +68,8 @@ pub(crate) struct Effect {
     /// `None` removes the path.
     pub state: Option<Observed>,
     pub old_roles: Vec<String>,
-    /// Whether an empty directory needs a new inode, so that its history keeps the old restriction.
+    /// Whether the path needs a new inode, so that readers keep the old file, or the history of an empty
+    /// directory its restriction.
     pub is_replacement: bool,
     /// The last content that was [set aside](Store::set_aside), which the new version follows.
     pub follows: Option<Location>,
@@ -89,6 +95,10 @@ pub(crate) struct Batch {
     pub by: Option<Author>,
     pub effects: Vec<Effect>,
     pub has_conflict: bool,
+    /// The pairs of paths that concurrent renames have left.
+    pub clashes: Vec<[String; 2]>,
+    /// The [locks](Store::lock_out) that last until the commit.
+    pub locks: Vec<Pause>,
     /// An estimate of the commit's size.
     pub bytes: usize,
 }
@@ -127,6 +137,15 @@ pub(crate) trait Store: Send + Sync {
 
     /// Returns whether a stored content begins with an earlier one.
     async fn extends(&self, source: &Source, earlier: &Value) -> Result<bool>;
+
+    /// Returns whether a stored content begins with these bytes.
+    async fn starts_with(&self, source: &Source, bytes: &[u8]) -> Result<bool>;
+
+    /// Returns whether a program has a file open for writing.
+    async fn is_being_written(&self, path: &str) -> Result<bool>;
+
+    /// Keeps programs from locking a file. Returns `None` if one has locked it.
+    async fn lock_out(&self, path: &str) -> Result<Option<Pause>>;
 
     /// Makes a content available to the next commit, and returns its etag.
     fn stage(&self, content: Bytes) -> Bytes;

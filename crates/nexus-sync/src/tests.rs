@@ -9,6 +9,7 @@ mod renames;
 mod saves;
 mod schedules;
 mod sites;
+mod units;
 
 /// SplitMix64.
 struct Random(u64);

@@ -29,6 +29,12 @@ impl Vector {
         self.counters.get(&origin).copied().unwrap_or(0)
     }
 
+    /// Returns the first change of an origin that this does not cover.
+    pub(crate) fn next_of(&self, origin: u64) -> Dot {
+        let counter = self.of(origin) + 1;
+        Dot { origin, counter }
+    }
+
     pub(crate) fn dots(&self) -> impl Iterator<Item = Dot> {
         self.counters
             .iter()

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_fs::{Etag, Zone};
-use nexus_kernel::{Durability, KeyRange, Op, Page, Result, Revision, Scan};
+use nexus_fs::{Etag, Ino, Session, Zone};
+use nexus_kernel::{Durability, KeyRange, Kind, Op, Page, Result, Revision, Scan};
 use nexus_service_api::Context;
+use nexus_service_api::helpers::none_if;
 use nexus_services::sharing::Shares;
 use nexus_tree::records::{InodeRecord, decode, unreadable};
 use nexus_tree::tree::Tree;
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 use crate::records::{Entry, Location, Row, Source, State, Value, key_of};
 use crate::store::{Batch, LocalCommit, Observed, Pause, Store, Touched};
 
+mod clashes;
 mod committing;
 mod contents;
 mod effects;
@@ -40,6 +42,7 @@ const PAGE_BYTES: usize = 2 << 20;
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct ZoneStore {
     pub tree: Arc<Tree>,
+    files: Session,
     name: String,
     shares: Arc<Shares>,
     system: Context,
@@ -66,6 +69,7 @@ impl ZoneStore {
     pub(crate) fn new(zone: &Zone, name: &str, shares: Arc<Shares>) -> Self {
         Self {
             tree: zone.synchronised_tree(),
+            files: zone.session(Context::system()),
             name: name.to_owned(),
             shares,
             system: Context::system(),
@@ -203,6 +207,27 @@ impl Store for ZoneStore {
         let store = &self.tree.content;
         let start = if_intact(store.bytes(&record, 0..earlier.size).await)?;
         Ok(start.is_some_and(|it| earlier.etag == Etag::of(store.algorithm(), &it).to_bytes()[..]))
+    }
+
+    async fn starts_with(&self, source: &Source, bytes: &[u8]) -> Result<bool> {
+        let range = 0..bytes.len() as u64;
+        let Some(record) = self.find(source).await?.filter(|it| it.size >= range.end) else {
+            return Ok(false);
+        };
+        let start = if_intact(self.tree.content.bytes(&record, range).await)?;
+        Ok(start.is_some_and(|it| it == bytes))
+    }
+
+    async fn is_being_written(&self, path: &str) -> Result<bool> {
+        let found = none_if(Kind::NotFound, self.files.is_being_written(path).await)?;
+        Ok(found == Some(true))
+    }
+
+    async fn lock_out(&self, path: &str) -> Result<Option<Pause>> {
+        Ok(match reading::inode_at(self.view(), path).await? {
+            Some(ino) => self.files.lock_out(Ino(ino)).map(|it| Box::new(it) as _),
+            None => Some(Box::new(())),
+        })
     }
 
     fn stage(&self, content: Bytes) -> Bytes {

@@ -18,6 +18,13 @@ use crate::types::{At, Changed, Ino};
 pub const RECEIPTS_LAST: Duration = Duration::from_mins(15);
 /// About one receipt in this many triggers a purge of up to four times as many expired receipts.
 const SWEEP_EVERY: u64 = 64;
+const FOLDER: &str = "receipts/";
+/// The receipt of a change that was made in another copy of the zone, whose revisions and inodes mean
+/// nothing here.
+const ADOPTED: &[u8] = b"adopted";
+/// The number of receipts that are listed or adopted at once.
+const PAGE: usize = 1_000;
+const NAME_BYTES_MAX: usize = 512;
 
 /// Identifies one idempotent request of one caller.
 pub struct Receipt {
@@ -40,7 +47,7 @@ pub struct Made {
 #[nexus_macros::declare_send]
 impl Receipt {
     pub fn new(tree: &Tree, who: &Context, key: &str, request: &[u8]) -> Self {
-        let period = tree.now().0.max(0).cast_unsigned() / RECEIPTS_LAST.as_nanos() as u64;
+        let period = period(tree);
         let who = [
             who.principal.actor(),
             who.principal.key_id.clone().unwrap_or_default(),
@@ -48,7 +55,6 @@ impl Receipt {
         .join(" ");
         let who = digest(who.as_bytes());
         let periods = [period.saturating_sub(1), period, period + 1];
-        let beginning = |period| format!("receipts/{period:010}");
         Self {
             keys: periods
                 .map(|period| keys::setting(&format!("{}/{who:016x}/{key}", beginning(period)))),
@@ -68,7 +74,8 @@ impl Receipt {
 
     /// # Errors
     ///
-    /// `InvalidArgument` if the idempotency key was used for a different request.
+    /// `InvalidArgument` if the idempotency key was used for a different request, and `Conflict` if
+    /// the receipt was [adopted](adopt).
     pub async fn find(&self, tree: &Tree) -> Result<Option<Made>> {
         let rows = tree
             .metastore
@@ -77,6 +84,13 @@ impl Receipt {
         let Some(mut row) = rows.into_iter().flatten().next() else {
             return Ok(None);
         };
+        if row.bytes == ADOPTED {
+            return Err(Error::conflict(
+                "the change was already applied, but its result was lost when the zone left eventual \
+                 mode; do not repeat it, and read the current state instead",
+            )
+            .outcome_unknown());
+        }
         if row.bytes.try_get_u64() != Ok(self.request) {
             return Err(reused());
         }
@@ -175,6 +189,56 @@ impl Made {
         }
         Ok(answers)
     }
+}
+
+fn period(tree: &Tree) -> u64 {
+    tree.now().0.max(0).cast_unsigned() / RECEIPTS_LAST.as_nanos() as u64
+}
+
+fn beginning(period: u64) -> String {
+    format!("{FOLDER}{period:010}")
+}
+
+fn key_of(name: &str) -> Bytes {
+    keys::setting(&[FOLDER, name].concat())
+}
+
+/// Returns a page of the names of the receipts that have not expired. It is empty only at the end.
+#[nexus_macros::compile_once]
+pub async fn names(tree: &Tree, after: Option<String>) -> Result<Vec<String>> {
+    let folder = key_of("");
+    let mut range = KeyRange::prefix(folder.clone());
+    range.start = match after {
+        Some(name) => keys::next_key(&key_of(&name)),
+        None => keys::setting(&beginning(period(tree).saturating_sub(1))),
+    };
+    let page = tree.view(At::Latest).await?.scan(range, PAGE).await?;
+    let keys = page.entries.into_iter().map(|row| row.key);
+    Ok(keys
+        .map(|key| String::from_utf8_lossy(&key[folder.len()..]).into_owned())
+        .collect())
+}
+
+/// Stores a page of another copy's [`names`], so that those requests are not applied again here.
+#[nexus_macros::compile_once]
+pub async fn adopt(tree: &Tree, names: Vec<String>) -> Result<()> {
+    if names.len() > PAGE || names.iter().any(|name| name.len() > NAME_BYTES_MAX) {
+        return Err(Error::limit(
+            "another site sent too many or too long idempotency receipts; run the same version of \
+             Nexus at all sites",
+        ));
+    }
+    let keys: Vec<_> = names.iter().map(|name| key_of(name)).collect();
+    let rows = tree.metastore.get_many(&keys, Freshness::Linearizable);
+    let rows = rows.await?;
+    let lacking = keys.into_iter().zip(rows).filter(|(_, row)| row.is_none());
+    let ops: Vec<_> = lacking
+        .map(|(key, _)| Op::Put(key, Bytes::from_static(ADOPTED)))
+        .collect();
+    if !ops.is_empty() {
+        tree.commit_rows(vec![], ops, Durability::Sync).await?;
+    }
+    Ok(())
 }
 
 fn reused() -> Error {

@@ -25,8 +25,8 @@ pub use deferred::{DeferredAction, DeferredChange, EntryName};
 pub use etag::{Etag, HashAlgorithm, Hasher};
 pub use files::*;
 pub use log::{Change, ChangeKind, Record};
-pub use mounts::{PastContent, SystemFiles};
-pub use nexus_api::{QuotaKind, QuotaUse, Replicated, ReplicationLevel, time};
+pub use mounts::{Conflicts, PastContent, SystemFiles};
+pub use nexus_api::{QuotaKind, QuotaUse, Replicated, ReplicationLevel, SiteConflict, time};
 
 /// Returns the error for stored data that cannot be decoded.
 pub fn unreadable(what: &'static str) -> Error {

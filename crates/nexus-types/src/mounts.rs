@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-use crate::{DirEntry, FileBytes, Ino, Stat};
+use crate::{DirEntry, FileBytes, Ino, SiteConflict, Stat};
 
 /// A file in a past state of the zone. Each method behaves like the `VolumeFile` method with the
 /// same name.
@@ -37,4 +37,21 @@ pub trait SystemFiles: Send + Sync + 'static {
 
     /// Reads a whole file.
     async fn read(&self, path: &str) -> Result<FileBytes>;
+}
+
+/// Reaches the conflicts of eventual zones by absolute path, with the rights of the principal that
+/// mounted the zone.
+#[async_trait]
+pub trait Conflicts: Send + Sync + 'static {
+    /// Returns the paths of the mounted zones.
+    async fn mount_points(&self) -> Result<Vec<String>>;
+
+    /// Returns the conflicts of up to `limit` files at or below a path, in that path's zone.
+    async fn list(&self, path: &str, limit: usize) -> Result<Vec<SiteConflict>>;
+
+    /// Reads up to `length` bytes of the losing content.
+    async fn read(&self, conflict: &SiteConflict, offset: u64, length: usize) -> Result<Bytes>;
+
+    /// Ends a conflict, after writing the losing content to `restore_to` if that is given.
+    async fn resolve(&self, conflict: &SiteConflict, restore_to: Option<String>) -> Result<()>;
 }

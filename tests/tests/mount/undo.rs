@@ -9,7 +9,7 @@ mod stories;
 mod tools;
 mod units;
 
-const GIT_IDENTITY: &str = "export GIT_AUTHOR_NAME=x GIT_AUTHOR_EMAIL=x@example.org \
+pub(super) const GIT_IDENTITY: &str = "export GIT_AUTHOR_NAME=x GIT_AUTHOR_EMAIL=x@example.org \
     GIT_COMMITTER_NAME=x GIT_COMMITTER_EMAIL=x@example.org";
 
 /// Runs a script in a new mount, which therefore shows all earlier changes, and returns its output.

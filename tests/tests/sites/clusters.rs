@@ -9,7 +9,7 @@ use super::replicas::{assert_has, ok, patiently, read, write};
 
 /// Waits until the cluster stores the zone on this many members, and returns the one that serves it.
 #[track_caller]
-fn placed_on(cluster: &Cluster, asked: usize, count: usize) -> usize {
+pub(super) fn placed_on(cluster: &Cluster, asked: usize, count: usize) -> usize {
     let all = cluster.wait_for_placement(asked, |it| {
         it["zones"][0]["replicas"].as_array().map(Vec::len) == Some(count)
     });
@@ -23,13 +23,13 @@ fn placed_on(cluster: &Cluster, asked: usize, count: usize) -> usize {
 }
 
 #[track_caller]
-fn read_at(cluster: &Cluster, member: usize, path: &str) -> String {
+pub(super) fn read_at(cluster: &Cluster, member: usize, path: &str) -> String {
     patiently(|| cluster.http(member).read(path)).ok().text()
 }
 
 /// Checks that each of these members and the first single node see each other's writes at once.
 #[track_caller]
-fn exchange(cluster: &Cluster, members: &[usize], sites: &Sites, round: &str) {
+pub(super) fn exchange(cluster: &Cluster, members: &[usize], sites: &Sites, round: &str) {
     for &member in members {
         let (text, http) = (format!("{round} {member}"), cluster.http(member));
         write(sites, 0, "/team/in", &text);
@@ -131,16 +131,12 @@ fn a_cluster_shares_a_zone_and_takes_it_back() {
 /// The users of a cluster keep their site's name through any member, and a lost holder is replaced.
 #[test]
 fn a_cluster_joins_and_outlasts_its_holder() {
-    let (mut cluster, sites) = (Cluster::site_of(3), Sites::start(2));
+    let (mut cluster, mut sites) = (Cluster::site_of(3), Sites::start(2));
     sites.share("team", "strong");
-    let join = |cluster: &Cluster, at: usize| {
-        let (invitation, url) = (sites.invite("team", 0), cluster.doors(at));
-        let line = format!(
-            "zones join {invitation} /team --replica --known-as big --public-url http://{url}"
-        );
-        ok(&cluster.cli(at), &line);
-    };
-    join(&cluster, 2);
+    let (invitation, url) = (sites.invite("team", 0), cluster.doors(2));
+    let join =
+        format!("zones join {invitation} /team --replica --known-as big --public-url http://{url}");
+    ok(&cluster.cli(2), &join);
     let holder = placed_on(&cluster, 2, 1);
     let other = usize::from(holder == 0);
     let cli = cluster.cli(other);
@@ -177,16 +173,16 @@ fn a_cluster_joins_and_outlasts_its_holder() {
     cluster.take(holder).kill();
     write(&sites, 0, "/team/f", "without the cluster");
     assert_eq!(cluster.http(other).read("/team/f").status, 503);
-    let leave = || "zones leave team --force".split(' ');
-    assert_has(&cli.fails(leave()), "nexus cluster remove");
+    let status = patiently(|| cluster.http(other).get("/api/v2/sites?zone=team"));
+    assert_has(&status.text(), "nexus cluster remove");
     let _removing =
         Process::start(&mut cluster.command(other, &["remove", &cluster.address(holder)]));
-    Polling::by_process().until("the site has left", || cli.run(leave()).status.success());
-    ok(&sites.cli(0), "zones remove-site team big");
-    ok(&cli, "zones unmount /team");
-    ok(&cli, "zones destroy team --confirm team");
-    join(&cluster, other);
     assert_eq!(read_at(&cluster, other, "/team/f"), "without the cluster");
+    assert_ne!(placed_on(&cluster, other, 1), holder);
+    // The write needs the new holder's vote.
+    sites.kill(1);
+    patiently(|| ann.write("/team/g", "y")).ok();
+    assert_eq!(read(&sites, 0, "/team/g"), "y");
 }
 
 /// The member that leads the zone refuses writes, although only the root zone's leader hears of the removal.

@@ -67,12 +67,12 @@ fn sites_work_apart_and_agree_afterwards_and_a_third_undoes_a_session() {
         sites
             .cli(1)
             .fails(["locks", "acquire", "/team/plan"])
-            .contains("eventual zone")
+            .contains("home site")
     );
     let refusal = sites
         .cli(1)
         .fails("--zone team tasks submit / work".split(' '));
-    assert!(refusal.contains("eventual zone"), "{refusal}");
+    assert!(refusal.contains("home site"), "{refusal}");
     sites.restart(1);
     sites.heal(1);
     sites.settle("team");
@@ -242,43 +242,4 @@ fn open_conflicts_prevent_a_change_of_mode() {
     assert_eq!(conflicts(&cli).len(), 1);
     ok(&cli, "conflicts dismiss /team/plan");
     ok(&cli, "zones consistency team strong");
-}
-
-#[test]
-fn a_change_that_holds_at_one_site_names_the_others() {
-    let sites = Sites::start(2);
-    let root = sites.cli(0);
-    let key = ok(&root, "zones create team --at /team");
-    let own = sites.node(0).cli_with(key.trim());
-    let said = |cli: &Cli, line: &str| {
-        let output = cli.run(line.trim().split(' '));
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{line}: {said}");
-        said
-    };
-    ok(&root, "zones consistency team eventual");
-    ok(&own, "write -p /d/f text");
-    assert!(!said(&own, "quotas set /d --files 9").contains("other sites"));
-    sites.join("team", 1, &[]);
-    let link = ok(&own, "links create /d/f");
-    let memory = ok(&own, "remember secret --scope zone");
-    for (cli, line, advice) in [
-        (
-            &root,
-            "quotas set /team/d --files 8".to_owned(),
-            "quotas set",
-        ),
-        (
-            &own,
-            format!("links revoke {}", link.lines().next().unwrap()),
-            "links revoke",
-        ),
-        (&own, format!("forget {memory}"), "erase"),
-    ] {
-        let warning = said(cli, &line);
-        assert!(
-            warning.contains("zone team (b)") && warning.contains(advice),
-            "{line}: {warning}"
-        );
-    }
 }

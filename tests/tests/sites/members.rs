@@ -13,8 +13,8 @@ fn invitations_are_checked() {
     let join = |invitation: &str| format!("zones join {invitation} /team --replica");
     sites.create("team", "eventual");
     write(&sites, 0, "/team/part/f", "x");
-    refused(&a, "zones share /team/part --replica", "whole zone");
-    refused(&a, "zones share / --replica", "whole zone");
+    refused(&a, "zones share /team/part/f --replica", "not a directory");
+    refused(&a, "zones share / --replica", "root zone");
     refused(
         &b,
         &join(&ok(&a, "zones share /team")),

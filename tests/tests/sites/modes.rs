@@ -306,3 +306,76 @@ fn the_mode_is_stored_and_only_root_administrators_change_it() {
         assert_eq!(ok(&node.cli_with(&own), "zones consistency team"), mode);
     }
 }
+
+/// Each site appends through its mount and with a key of the zone, and repeats that after each change.
+#[test]
+fn a_change_of_mode_revives_no_credential_and_applies_no_retry_twice() {
+    let sites = Sites::start(2);
+    sites.share("team", "strong");
+    let [boss, leaver] = ["boss", "leaver"].map(|name| {
+        let line = format!("--zone team keys create {name} --rights admin");
+        ok(&sites.cli(0), &line)
+    });
+    let admin = |site: usize| sites.node(site).cli_with(&boss);
+    let new_link = || {
+        let body = json!({"path": "/log"});
+        let http = sites.node(0).http().with_key(&boss);
+        let link = http.post("/api/v2/public-links", &body).ok().json();
+        link["id"].as_str().unwrap().to_owned()
+    };
+    let append_all = |round: &str| {
+        Vec::from_iter(
+            [(0, false), (0, true), (1, false), (1, true)].map(|(site, is_own)| {
+                let (http, target) = match is_own {
+                    true => (sites.node(site).http().with_key(&boss), "/api/v2/files/log"),
+                    false => (sites.node(site).http(), "/api/v2/files/team/log"),
+                };
+                let name = format!("{round}-{site}-{is_own}");
+                let answer = patiently(|| {
+                    let request = http.request("POST", target).body(format!("{name}\n"));
+                    request.header("Idempotency-Key", &name).send()
+                });
+                answer.status
+            }),
+        )
+    };
+    write(&sites, 0, "/team/log", "first\n");
+    let revoked = new_link();
+    assert_eq!(append_all("strong"), [200; 4]);
+
+    ok(&sites.cli(0), "zones consistency team eventual");
+    assert_eq!(append_all("strong"), [200; 4]);
+    assert_eq!(append_all("eventual"), [200; 4]);
+    let kept = new_link();
+    ok(&admin(1), &format!("keys revoke {leaver}"));
+    ok(&admin(1), &format!("links revoke {revoked}"));
+
+    ok(&sites.cli(0), "zones consistency team strong");
+    assert_eq!(append_all("eventual"), [200, 200, 409, 409]);
+    for site in 0..2 {
+        assert_eq!(read(&sites, site, "/team/log").lines().count(), 9);
+        let http = sites.node(site).http().with_key(&leaver);
+        assert_eq!(patiently(|| http.read("/log")).status, 401);
+    }
+    let links = ok(&admin(0), "links list");
+    assert!(
+        links.contains(&kept) && !links.contains(&revoked),
+        "{links}"
+    );
+}
+
+/// The site has no URL, so it is killed while it holds the other site's request for its changes.
+#[test]
+fn the_changes_of_a_killed_laptop_arrive_when_it_is_back() {
+    let (sites, home) = (Sites::start(1), Home::new());
+    sites.create("team", "eventual");
+    let (laptop, invitation) = (home.start(), sites.invite("team", 0));
+    let join = format!("zones join {invitation} /team --replica --known-as laptop");
+    ok(&laptop.cli(), &join);
+    ok(&laptop.cli(), "write /team/before text");
+    ok(&laptop.cli(), "zones wait /team");
+    laptop.kill();
+    let laptop = home.start();
+    ok(&laptop.cli(), "write /team/after text");
+    ok(&laptop.cli(), "zones wait /team --timeout 15s");
+}

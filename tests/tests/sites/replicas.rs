@@ -214,7 +214,7 @@ fn roles_and_authors_belong_to_users_and_not_to_voters() {
     assert_eq!(once(), once());
 }
 
-/// Nothing leads from a shared zone to the other zones of a site, not even for an administrator.
+/// A shared zone cannot manage the other zones of a site, not even for an administrator.
 #[test]
 fn a_shared_zone_is_confined() {
     let sites = Sites::start(2);
@@ -225,32 +225,17 @@ fn a_shared_zone_is_confined() {
         "mounts",
     );
     ok(&sites.cli(0), "zones unmount /team/private");
-    ok(&sites.cli(0), "mkdir -p /team/.nexus/workflows");
-    write(
-        &sites,
-        0,
-        "/team/.nexus/workflows/w.yaml",
-        "on:\n  files: { paths: in/* }\nsteps:\n  - move: { to: out/ }\n",
-    );
     let key = ok(
         &sites.cli(0),
         "--zone team keys create owner --rights admin",
     );
-    ok(&sites.node(0).cli_with(&key), "workflows enable w");
-    assert_has(
-        &sites.cli(0).fails(["zones", "share", "/team", "--replica"]),
-        "the zone has workflows",
-    );
-    ok(&sites.cli(0), "--zone team workflows disable w");
     sites.join("team", 1, &[]);
     for site in 0..2 {
         for line in [
-            "--zone team zones mount private /p",
+            "--zone team zones mount private /p --for user:ann",
             "--zone team zones list",
             "--zone team zones create other",
-            "--zone team hooks list",
-            "--zone team workflows list",
-            "zones create inner --at /team/inner",
+            "--zone team plugins enable /guard",
         ] {
             assert_has(
                 &sites.cli(site).fails(line.split(' ')),
@@ -282,9 +267,10 @@ fn a_shared_zone_is_confined() {
         !zone_folder(&sites, 0).join("cluster").exists()
     });
     let owner = sites.node(0).cli_with(&key);
-    assert_has(&owner.fails(["hooks", "list"]), "nexus zones leave");
+    let refusal = || owner.fails(["plugins", "enable", "/guard"]);
+    assert_has(&refusal(), "nexus zones leave");
     ok(&sites.cli(0), "zones leave team");
-    ok(&owner, "hooks list");
+    assert!(!refusal().contains("nexus zones leave"));
 }
 
 /// Two sites need each other, except for a read that may be stale. A witness replaces either one.

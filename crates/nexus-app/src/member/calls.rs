@@ -50,6 +50,8 @@ enum Call {
     HasTransactions,
     /// Succeeds on a version that has subzones.
     HasSubzones,
+    /// Succeeds on a version that replaces holders, and has them on a database.
+    HasHolders,
     /// A call for the leader of the zone with this name.
     Zone(String, ZoneCall),
     /// A call for the member that holds the site's replica of the zone with this name.
@@ -102,6 +104,8 @@ pub(super) enum RootCall {
     /// Makes the node the leader of the zone with this name.
     Bring(NodeId, String),
     AwaitEvacuation(NodeId),
+    /// Returns whether the list has stores with this id, even staged ones.
+    IsListed(String),
 }
 
 fn to_json(value: &impl Serialize) -> Bytes {
@@ -235,7 +239,7 @@ impl MemberZones {
                     .answer_as_holder(&name, call, payload)
                     .await
             }
-            Call::HasTransactions | Call::HasSubzones => Ok(Bytes::new()),
+            Call::HasTransactions | Call::HasSubzones | Call::HasHolders => Ok(Bytes::new()),
             Call::Health(call) => Ok(self.answer_about_health(call).await),
             Call::Drain => {
                 self.is_drained.store(true, Ordering::Relaxed);
@@ -380,8 +384,7 @@ impl MemberZones {
         let call = Call::Holder(zone.to_owned(), call);
         self.send(node, call, payload).await.map_err(|error| {
             let message = "the member that holds this site's replica does not answer; start \
-                 it, or if it is lost for good, run `nexus cluster remove` and \
-                 `nexus zones leave --force`";
+                 it, or wait for `cluster.replace_after`, or run `nexus cluster remove` to replace it now";
             Error::unavailable(message)
                 .with("node", shown(node))
                 .because(error)
@@ -395,6 +398,11 @@ impl MemberZones {
     pub(crate) async fn bearer_in_root(self: &Arc<Self>, of: Voucher) -> Result<Option<Principal>> {
         let who: Option<SentPrincipal> = self.ask(ROOT_ZONE, ZoneCall::Bearer(of)).await?;
         Ok(who.map(SentPrincipal::into_principal))
+    }
+
+    pub(crate) async fn is_listed_in_root(self: &Arc<Self>, id: &str) -> Result<bool> {
+        let call = RootCall::IsListed(id.to_owned());
+        self.ask(ROOT_ZONE, ZoneCall::Root(call)).await
     }
 
     pub(crate) async fn confirm_freeze(self: &Arc<Self>, name: &str) -> Result<()> {
@@ -437,6 +445,7 @@ impl MemberZones {
         let call = match feature {
             Feature::Transactions => Call::HasTransactions,
             Feature::Subzones => Call::HasSubzones,
+            Feature::Holders => Call::HasHolders,
         };
         self.send(node, call, Bytes::new()).await?.map(drop)
     }
@@ -520,7 +529,8 @@ impl MemberZones {
 }
 
 async fn coordinate(root: &ServedZone, call: RootCall) -> Result<Bytes> {
-    let coordinator = root.zones()?.1.coordinator()?;
+    let zones = root.zones()?.1;
+    let coordinator = zones.coordinator()?;
     let this = Arc::clone(&coordinator);
     match call {
         RootCall::Version => {}
@@ -528,6 +538,7 @@ async fn coordinate(root: &ServedZone, call: RootCall) -> Result<Bytes> {
         RootCall::Closed(node, id, closed) => this.note_closed(node, &id, closed).await?,
         RootCall::Bring(node, name) => this.bring(&name, node).await?,
         RootCall::AwaitEvacuation(node) => this.until_evacuated(node).await,
+        RootCall::IsListed(id) => return Ok(to_json(&zones.lists(&id))),
     }
     Ok(to_json(&coordinator.version()))
 }

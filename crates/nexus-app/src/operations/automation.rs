@@ -18,6 +18,10 @@ use super::audit::check_members_observe_reads;
 use super::{Call, Table};
 use crate::audit::note_wait;
 
+mod approvals;
+
+pub(super) use approvals::serve_at_sites;
+
 /// Registers one handler per line, written as `Request => expression;`.
 macro_rules! serve {
     ($table:ident, $how:ident, |$it:ident, $files:ident, $request:ident| $($operation:ty => $run:expr;)*) => {$(

@@ -2,11 +2,13 @@
 
 use nexus_api::{ErasePath, EraseReport};
 use nexus_federation::ErasePart;
-use nexus_fs::TreeErasure;
+use nexus_federation::mechanisms::RuleKind;
+use nexus_fs::{Session, TreeErasure};
 use nexus_kernel::{Error, Result};
 use nexus_services::task::run_to_completion;
 
 use super::{Call, Table};
+use crate::Services;
 
 /// The data that an erasure cannot remove. Every report lists it.
 const OUT_OF_REACH: [&str; 3] = [
@@ -17,6 +19,8 @@ const OUT_OF_REACH: [&str; 3] = [
     "the operating system and the disk may keep the blocks of deleted files; encrypt the \
      disk to protect them",
 ];
+const KEPT_FOR_SITES: &str = "each site of this eventual zone keeps the hashes and the custom metadata \
+    of recent changes until all sites have caught up";
 
 pub(super) fn serve(table: &mut Table) {
     // The erasure must run to completion even if the caller disconnects.
@@ -37,7 +41,7 @@ async fn erase(call: Call, request: ErasePath) -> Result<EraseReport> {
         .files
         .erase_tree(&request.path, request.dry_run)
         .await?;
-    erase_derived(call, erasure).await
+    finish(call, erasure).await
 }
 
 async fn erase_part(call: Call, part: ErasePart) -> Result<EraseReport> {
@@ -48,12 +52,35 @@ async fn erase_part(call: Call, part: ErasePart) -> Result<EraseReport> {
         .await?;
     erasure.former_paths.extend(part.paths_below);
     erasure.since = erasure.since.min(part.since);
-    erase_derived(call, erasure).await
+    finish(call, erasure).await
+}
+
+/// Erases the derived data, waits briefly for the other sites, and says what remains.
+async fn finish(call: Call, erasure: TreeErasure) -> Result<EraseReport> {
+    let mut report = erase_derived(&call.files, call.services()?, erasure).await?;
+    if super::conflicts::eventual(&call).is_some() {
+        if !report.dry_run {
+            let gaps = call
+                .zone()?
+                .unconfirmed(RuleKind::Erasure, "nexus erase")
+                .await;
+            report.out_of_reach.extend(gaps.pending);
+            report.unfinished.extend(gaps.failed);
+        }
+        report.out_of_reach.push(KEPT_FOR_SITES.to_owned());
+    }
+    report.out_of_reach.dedup();
+    report.out_of_reach.extend(OUT_OF_REACH.map(String::from));
+    Ok(report)
 }
 
 /// Erases what the services and the stores keep of the files. A failed step does not stop the others.
-async fn erase_derived(call: Call, mut erasure: TreeErasure) -> Result<EraseReport> {
-    let (files, services) = (&call.files, &call.services()?);
+#[nexus_macros::compile_once]
+pub(crate) async fn erase_derived(
+    files: &Session,
+    services: &Services,
+    mut erasure: TreeErasure,
+) -> Result<EraseReport> {
     let mut steps = Vec::new();
     if let Some(automation) = &services.automation {
         let done = automation.workflows.erase(files, &mut erasure).await;
@@ -67,7 +94,7 @@ async fn erase_derived(call: Call, mut erasure: TreeErasure) -> Result<EraseRepo
         let stores = ["contents", "object store", "metastore"].into_iter();
         steps.extend(stores.zip(files.scrub_stores().await?));
         if let Some(records) = &services.records {
-            steps.push(("SQL tables", records.scrub(call.context()).await));
+            steps.push(("SQL tables", records.scrub(files.context()).await));
         }
     }
     let mut report = erasure.report;
@@ -77,13 +104,5 @@ async fn erase_derived(call: Call, mut erasure: TreeErasure) -> Result<EraseRepo
             Err(error) => report.unfinished.push(format!("{step}: {error}")),
         }
     }
-    if super::conflicts::eventual(&call).is_some() {
-        let others = "the other sites of this eventual zone only delete the path, so erase it at each \
-            of them, with its earlier paths and its copies in forks; until they have caught up, \
-            this site also keeps hashes and custom metadata for them";
-        report.out_of_reach.push(others.to_owned());
-    }
-    report.out_of_reach.dedup();
-    report.out_of_reach.extend(OUT_OF_REACH.map(String::from));
     Ok(report)
 }

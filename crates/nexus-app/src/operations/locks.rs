@@ -11,12 +11,6 @@ use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, request: AcquireLock| async move {
-        if super::conflicts::eventual(&call).is_some() {
-            return Err(nexus_kernel::Error::unsupported(
-                "a lock in an eventual zone would not exclude anybody at its other sites; take the \
-                 lock in a strong zone",
-            ));
-        }
         note_wait(request.wait_ms > 0);
         let granted = call
             .files

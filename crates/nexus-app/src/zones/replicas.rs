@@ -1,7 +1,7 @@
 //! Serves the zones whose Raft group spans sites. Such a zone is open at every site that has a copy:
 //! for changes at the leader, and for reading elsewhere. It is reopened when that role changes.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use crate::{ConsistencyLevel, ServedZone};
 
 mod holding;
 mod membership;
+mod replacing;
 
 /// How long a request waits for a leader. This allows for several elections.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -39,6 +40,10 @@ pub struct Replicas {
     links: Mutex<HashMap<String, Arc<dyn SiteLink>>>,
     /// The routes to the leaders of the zones that have been opened, by name.
     routes: Mutex<HashMap<String, Route>>,
+    /// The ids of the replicas that this node may have, and must discard when they are no longer listed.
+    stored: Mutex<HashSet<String>>,
+    /// Why the last attempt to replace a replica has failed, by the zone's name.
+    obstacles: Mutex<HashMap<String, String>>,
 }
 
 type WeakOwner = Box<dyn Fn() -> Option<Owner> + Send + Sync>;
@@ -65,13 +70,19 @@ impl Replicas {
             owner: OnceLock::new(),
             links: Mutex::default(),
             routes: Mutex::default(),
+            stored: Mutex::default(),
+            obstacles: Mutex::default(),
         }
     }
 
     /// Keeps the members running and their zones open, so that a leader does its background work.
-    pub(crate) fn start(&self, owner: Owner) {
+    pub(crate) fn start(self: &Arc<Self>, owner: Owner) {
         self.owner.get_or_init(|| owner.downgrade());
         let closing = owner.closing().clone();
+        if owner.registry().host.is_replicated() {
+            let keeping = Arc::clone(self).keep_replicas(owner.clone());
+            tokio::spawn(closing.clone().run_until_cancelled_owned(keeping));
+        }
         tokio::spawn(closing.run_until_cancelled_owned(async move {
             loop {
                 let shared = owner.shared_zones();
@@ -105,7 +116,14 @@ impl Replicas {
                 "this site is leaving the zone; retry, and if this lasts, repeat `nexus zones leave`",
             ));
         }
-        self.groups.member(zone).await
+        let member = self.groups.member(zone).await;
+        match zone.holder {
+            Some(holder) if holder.is_replaced || !self.groups.has_copy(&zone.id) => member
+                .map_err(|_| {
+                    turned_away("this site is replacing its replica; see `nexus zones status`")
+                }),
+            _ => member,
+        }
     }
 
     /// Enters a zone that this site leads, for a request that another site has forwarded.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use nexus_api::AutomationKind;
 use nexus_kernel::{Error, Result};
 use nexus_resources::{Capacity, FairSemaphore};
 use nexus_service_api::{HookCall, Verdict};
@@ -22,6 +23,7 @@ use tokio::process::Command;
 
 use crate::context::{ZoneContext, encode};
 use crate::signing::{OutgoingMessage, Secret};
+use crate::sites::unapproved;
 
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 /// The exit status with which a program rejects the operation.
@@ -40,6 +42,12 @@ pub(super) enum Endpoint {
     },
     /// A program, identified by its file name in the `hooks.programs` folder.
     Program(String),
+    /// A URL or program that only the sites call that have approved it.
+    Shared {
+        /// Distinguishes the hook from an earlier one, whose approvals must not count.
+        id: String,
+        target: String,
+    },
 }
 
 /// A hook's response. Unknown fields are errors, so that a misspelt `refuse` does not allow the
@@ -53,27 +61,28 @@ struct Answer {
 }
 
 impl Endpoint {
-    pub(super) fn check(&self, context: &ZoneContext) -> Result<()> {
+    pub(super) fn secret(&self) -> Option<&StoredSecret> {
         match self {
-            Self::Address { url, .. } => context.means.http.check(url),
-            Self::Program(name) => program(context, name).map(drop),
+            Self::Address { secret, .. } => Some(secret),
+            Self::Program(_) | Self::Shared { .. } => None,
         }
     }
 
     pub(super) fn reseal(&mut self, context: &ZoneContext) -> bool {
         match self {
             Self::Address { url, secret } => secret.reseal(&context.vault, url),
-            Self::Program(_) => false,
+            Self::Program(_) | Self::Shared { .. } => false,
         }
     }
 
     pub(super) async fn call(
         &self,
         context: &ZoneContext,
+        zone: &str,
         call: &HookCall,
         timeout: Duration,
     ) -> Result<Verdict> {
-        let body = request_body(&context.name, call);
+        let body = request_body(zone, call);
         let answer = match self {
             Self::Address { url, secret } => {
                 let secret = Secret::open(context, url, secret)?;
@@ -117,6 +126,7 @@ impl Endpoint {
                     }
                 }
             }
+            Self::Shared { .. } => return Err(unapproved(AutomationKind::Hook)),
         };
         match call.before {
             true => verdict(&answer),
@@ -176,7 +186,7 @@ fn verdict(answer: &[u8]) -> Result<Verdict> {
     )
 }
 
-fn program(context: &ZoneContext, name: &str) -> Result<PathBuf> {
+pub(super) fn program(context: &ZoneContext, name: &str) -> Result<PathBuf> {
     context.means.check_not_detached("hook programs")?;
     let folder = context.means.programs.as_ref().ok_or_else(|| {
         Error::unsupported(

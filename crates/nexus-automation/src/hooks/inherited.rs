@@ -17,12 +17,13 @@ use serde_json::{Value, json};
 
 use super::table::{ACTIONS, Hook, Target};
 use super::{Hooks, Rule};
+use crate::sites::{SiteRelay, check_not_confined};
 
 const ROW: &str = "parent";
 
 /// Carries messages between the hooks of a zone and those of its subzones.
 #[async_trait]
-pub trait HookRelay: Send + Sync + 'static {
+pub trait HookRelay: SiteRelay {
     /// Delivers a message to [`Hooks::answer_subzone`] in the parent zone.
     async fn ask_parent(&self, message: Value) -> Result<Value>;
 
@@ -30,8 +31,8 @@ pub trait HookRelay: Send + Sync + 'static {
     async fn ask_subzone(&self, who: &Context, point: u64, message: Value) -> Result<Value>;
 }
 
-#[derive(Clone)]
-pub(super) struct Relay(pub Arc<OnceLock<Box<dyn HookRelay>>>);
+#[derive(Clone, Default)]
+pub(crate) struct Relay(pub Arc<OnceLock<Box<dyn HookRelay>>>);
 
 /// The zone in which a hook was added.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -68,7 +69,7 @@ impl Registered for InheritedHooks {
 
 /// A [`HookCall`] with the paths and names of the subzone that sends it.
 #[derive(Serialize, Deserialize)]
-struct SentCall {
+pub(crate) struct SentCall {
     zone: String,
     hook: String,
     before: bool,
@@ -81,10 +82,57 @@ struct SentCall {
 }
 
 #[derive(Serialize, Deserialize)]
-enum SentVerdict {
+pub(super) enum SentVerdict {
     Allow,
     Refuse(String),
     Rewrite(String),
+}
+
+impl SentCall {
+    pub(super) fn of(zone: &str, hook: &str, call: &HookCall) -> Self {
+        Self {
+            zone: zone.to_owned(),
+            hook: hook.to_owned(),
+            before: call.before,
+            action: call.action.to_owned(),
+            path: call.path.clone(),
+            old_path: call.old_path.clone(),
+            actor: call.actor.clone(),
+            size: call.size,
+            content: call.content.as_ref().map(|bytes| STANDARD.encode(bytes)),
+        }
+    }
+
+    pub(super) fn into_call(self) -> Result<HookCall> {
+        let action = ACTIONS.into_iter().find(|action| *action == self.action);
+        Ok(HookCall {
+            before: self.before,
+            action: action.ok_or_else(unreadable)?,
+            path: self.path,
+            old_path: self.old_path,
+            actor: self.actor,
+            size: self.size,
+            content: self.content.as_deref().map(from_base64).transpose()?,
+        })
+    }
+}
+
+impl SentVerdict {
+    pub(super) fn of(verdict: Verdict) -> Self {
+        match verdict {
+            Verdict::Allow => Self::Allow,
+            Verdict::Refuse(reason) => Self::Refuse(reason),
+            Verdict::Rewrite(content) => Self::Rewrite(STANDARD.encode(content)),
+        }
+    }
+
+    pub(super) fn into_verdict(self) -> Result<Verdict> {
+        Ok(match self {
+            Self::Allow => Verdict::Allow,
+            Self::Refuse(reason) => Verdict::Refuse(reason),
+            Self::Rewrite(content) => Verdict::Rewrite(from_base64(&content)?),
+        })
+    }
 }
 
 fn unreadable() -> Error {
@@ -97,7 +145,7 @@ pub(super) fn parse<T: DeserializeOwned>(message: Value) -> Result<T> {
     serde_json::from_value(message).map_err(|_| unreadable())
 }
 
-pub(super) fn from_base64(text: &str) -> Result<Bytes> {
+pub(crate) fn from_base64(text: &str) -> Result<Bytes> {
     STANDARD
         .decode(text)
         .map(Bytes::from)
@@ -125,7 +173,7 @@ fn actor_above(parent: &str, subzone: &str, actor: &str) -> String {
 }
 
 impl Relay {
-    pub(super) fn get(&self) -> Result<&dyn HookRelay> {
+    pub(crate) fn get(&self) -> Result<&dyn HookRelay> {
         let relay = self.0.get().map(|relay| &**relay);
         relay.ok_or_else(|| {
             Error::unavailable("the other zones cannot be reached; use a node that serves them")
@@ -138,22 +186,8 @@ impl Relay {
         hook: &str,
         call: &HookCall,
     ) -> Result<Verdict> {
-        let sent = SentCall {
-            zone: origin.zone.clone(),
-            hook: hook.to_owned(),
-            before: call.before,
-            action: call.action.to_owned(),
-            path: call.path.clone(),
-            old_path: call.old_path.clone(),
-            actor: call.actor.clone(),
-            size: call.size,
-            content: call.content.as_ref().map(|bytes| STANDARD.encode(bytes)),
-        };
-        Ok(match parse(self.get()?.ask_parent(json!(sent)).await?)? {
-            SentVerdict::Allow => Verdict::Allow,
-            SentVerdict::Refuse(reason) => Verdict::Refuse(reason),
-            SentVerdict::Rewrite(content) => Verdict::Rewrite(from_base64(&content)?),
-        })
+        let sent = json!(SentCall::of(&origin.zone, hook, call));
+        parse::<SentVerdict>(self.get()?.ask_parent(sent).await?)?.into_verdict()
     }
 }
 
@@ -180,6 +214,9 @@ impl Hooks {
     #[doc(hidden)]
     pub async fn inherit(&self, hooks: Value) -> Result<()> {
         let hooks = parse::<Option<InheritedHooks>>(hooks)?.map(Arc::new);
+        if hooks.is_some() {
+            check_not_confined(&self.context, "the hooks of another zone")?;
+        }
         let _alone = self.changing.lock().await;
         if self.inherited.get(ROW) != hooks {
             let change = || Ok(vec![(ROW.to_owned(), hooks)]);
@@ -219,20 +256,12 @@ impl Hooks {
             // The hook was removed, and the subzone has not been told yet.
             return Ok(json!(SentVerdict::Allow));
         };
-        let action = ACTIONS.into_iter().find(|action| *action == sent.action);
-        let call = HookCall {
-            before: sent.before,
-            action: action.ok_or_else(unreadable)?,
-            path: within(point, &sent.path),
-            old_path: sent.old_path.map(|path| within(point, &path)),
-            actor: actor_above(own, subzone, &sent.actor),
-            size: sent.size,
-            content: sent.content.as_deref().map(from_base64).transpose()?,
-        };
+        let mut call = sent.into_call()?;
+        call.path = within(point, &call.path);
+        call.old_path = call.old_path.map(|path| within(point, &path));
+        call.actor = actor_above(own, subzone, &call.actor);
         let verdict = match hook.call(&call).await {
-            Ok(Verdict::Allow) => SentVerdict::Allow,
-            Ok(Verdict::Refuse(reason)) => SentVerdict::Refuse(reason),
-            Ok(Verdict::Rewrite(content)) => SentVerdict::Rewrite(STANDARD.encode(content)),
+            Ok(verdict) => SentVerdict::of(verdict),
             Err(error) => {
                 // The cause may quote the hook's URL, so it stays in this zone.
                 hook.note_failure(&error);

@@ -251,6 +251,7 @@ impl Hooks {
         bulk_reads: Result<()>,
     ) -> Result<PluginInfo> {
         files.check_administers().await?;
+        crate::sites::check_not_confined(&self.context, "plugins")?;
         let directory = nexus_fs::normalize(&ask.directory)?.to_owned();
         let below = |name: &str| nexus_api::path::join(&directory, name);
         let path = below("plugin.yaml");

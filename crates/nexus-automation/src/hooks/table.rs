@@ -16,10 +16,10 @@ use nexus_service_api::{HookCall, Verdict};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::Rule;
 use super::endpoint::Endpoint;
 use super::inherited::{Inherited, Origin, Relay, within};
 use super::plugins::LoadedPlugin;
+use super::{HookRegistration, Rule};
 use crate::context::{Counts, Dependencies, ZoneContext, truncated_to};
 use crate::sandbox_forks::Refusals;
 use crate::yaml::unknown;
@@ -46,6 +46,8 @@ pub(super) fn is_read(action: &str) -> bool {
 
 pub(super) enum Target {
     Endpoint(Arc<ZoneContext>, Endpoint),
+    /// A hook that the sites call that have approved it.
+    Shared(Arc<ZoneContext>, HookRegistration),
     Plugin(Arc<LoadedPlugin>),
     /// A hook of a zone above this subzone.
     Parent(Relay, Origin),
@@ -150,8 +152,11 @@ impl Hook {
         let answer = async {
             match &self.target {
                 Target::Endpoint(context, endpoint) => {
-                    endpoint.call(context, call, self.rule.timeout).await
+                    endpoint
+                        .call(context, &context.name, call, self.rule.timeout)
+                        .await
                 }
+                Target::Shared(context, hook) => hook.call_shared(context, call).await,
                 Target::Plugin(plugin) => plugin.hook(call).await,
                 Target::Parent(relay, origin) => relay.call(origin, &self.name, call).await,
             }
@@ -189,8 +194,11 @@ impl Hook {
             target: match &self.target {
                 Target::Endpoint(
                     _,
-                    Endpoint::Address { url: target, .. } | Endpoint::Program(target),
+                    Endpoint::Address { url: target, .. }
+                    | Endpoint::Program(target)
+                    | Endpoint::Shared { target, .. },
                 ) => target.clone(),
+                Target::Shared(_, hook) => hook.target().to_owned(),
                 Target::Plugin(plugin) => plugin.installed.directory.clone(),
                 Target::Parent(_, origin) => format!("inherited from the zone {}", origin.zone),
             },

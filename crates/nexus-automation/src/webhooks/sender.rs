@@ -10,9 +10,11 @@ use nexus_kernel::{Error, Result};
 use nexus_service_api::HttpAnswer;
 use nexus_services::register::Register;
 use parking_lot::Mutex;
+use serde_json::Value;
 
 use super::Webhook;
 use super::delivery_log::{Attempt, AttemptTarget, Delivery, DeliveryLog, is_readable, message_id};
+use super::shared::send_shared;
 use crate::context::{GaugeContribution, ZoneContext, encode, later};
 use crate::sandbox_forks::fork_of;
 use crate::signing::OutgoingMessage;
@@ -61,9 +63,7 @@ async fn send_all(
     delivery_log: &mut DeliveryLog,
     status: &Mutex<Status>,
 ) -> Result<()> {
-    // If the secrets' master key is missing, fail here, so that events stay in the log and use up
-    // no attempts.
-    webhook.secrets(context, context.now())?;
+    let digest = until_sendable(context, webhook).await?;
     let mut events =
         Events::open(context, &webhook.of, delivery_log.progress.position, status).await?;
     let mut pending = GaugeContribution::of(context, |counts| &counts.deliveries_pending);
@@ -114,27 +114,44 @@ async fn send_all(
             AttemptTarget::Again(_) => is_readable(context, &files, &delivery.event).await,
             AttemptTarget::New(_) => Ok(true),
         };
-        let answer = match may_send {
-            Ok(true) => send(context, webhook, &delivery).await,
-            Ok(false) => Err(Error::denied(
+        let answer = match (may_send, digest.clone()) {
+            (Ok(true), Some(digest)) => {
+                send_shared(context, digest, delivery.event.clone()).await?
+            }
+            (Ok(true), None) => send(context, webhook, &delivery.event).await,
+            (Ok(false), _) => Err(Error::denied(
                 "the event was not sent because the webhook's owner may no longer read \
                  this path",
             )),
             // A mounted zone that is down must not hold up the events of the others.
-            Err(error) => Err(error),
+            (Err(error), _) => Err(error),
         };
         record_attempt(context, answer, &mut delivery, delivery_log);
         delivery_log.note(which, &delivery).await?;
     }
 }
 
-async fn send(context: &ZoneContext, webhook: &Webhook, delivery: &Delivery) -> Result<HttpAnswer> {
+/// Waits for an approval, and fails if the secrets' master key is missing. Meanwhile events stay in the
+/// log and use up no attempts. Returns the digest of a shared webhook.
+async fn until_sendable(context: &ZoneContext, webhook: &Webhook) -> Result<Option<String>> {
+    let Some(digest) = webhook.awaiting(context).map(|of| of.digest()) else {
+        return webhook.secrets(context, context.now()).map(|_| None);
+    };
+    context.sites().until_approved(&digest).await?;
+    Ok(Some(digest))
+}
+
+pub(super) async fn send(
+    context: &ZoneContext,
+    webhook: &Webhook,
+    event: &Value,
+) -> Result<HttpAnswer> {
     let now = context.now();
     let letter = OutgoingMessage {
         url: &webhook.of.url,
-        id: &message_id(&webhook.of, &delivery.event),
+        id: &message_id(&webhook.of, event),
         content_type: "application/cloudevents+json",
-        body: encode(&delivery.event),
+        body: encode(event),
         timeout: TIMEOUT,
         answer_bytes_max: ANSWER_BYTES_MAX,
     };

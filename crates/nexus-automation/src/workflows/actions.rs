@@ -377,7 +377,7 @@ impl<'a> Attempt<'a> {
             max_attempts: task.max_attempts,
             idempotency_key: Some(key),
         });
-        if self.crosses(&request.queue).await? {
+        if self.crosses(&request.queue).await? || self.files.is_eventual().await? {
             let task: Task = self
                 .across(&|| AnyRequest::new(request.clone()))
                 .await?

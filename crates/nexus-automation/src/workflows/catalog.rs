@@ -25,7 +25,7 @@ pub(super) const AHEAD_MAX: i64 = 3_600_000_000_000;
 
 /// The stored record of an enabled workflow. It includes a copy of the file's text, because a user
 /// who may edit the file does not necessarily have the owner's permissions.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct EnabledRecord {
     /// Stays the same until the workflow is disabled, or is enabled with a different API key.
     pub id: String,
@@ -42,6 +42,9 @@ pub(crate) struct EnabledRecord {
     /// The borders that it named when it was enabled. `None` if that was in a release in which workflows
     /// crossed no mounts.
     pub borders: Option<Vec<String>>,
+    /// When the record was stored, if the workflow runs only with the approval of a site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_at: Option<i64>,
 }
 
 impl Registered for EnabledRecord {
@@ -77,9 +80,10 @@ impl Enabled {
     }
 
     /// Returns a `Session` with the owner's permissions. Fails if the workflow is halted, because
-    /// its owner or its file is no longer available.
+    /// its owner or its file is no longer available, or because it is not approved.
     pub(super) async fn files(&self, context: &ZoneContext) -> Result<Session> {
         let files = context.files_of(&self.how.owner)?;
+        self.check_approved(context).await?;
         match context
             .ask(&files, &self.definition.path, Question::Exists)
             .await

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::StepState;
+use nexus_api::{AutomationKind, StepState};
 use nexus_fs::ProgressEdits;
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_resources::memory;
@@ -20,13 +20,16 @@ use super::bodies;
 use super::catalog::{Catalog, Enabled};
 use super::command::Sandbox;
 use super::run::{Finished, Question, Run, SESSION};
-use super::step::Step;
+use super::step::{Action, Step};
 use super::template::{Scope, percent_encoded};
 use crate::context::{ZoneContext, administers, check_depth, decode, encode, truncated_to};
+use crate::sites::{check_not_confined, unapproved};
 
 mod execution;
+mod outward;
 
 use execution::Execution;
+pub(crate) use outward::{OutwardSteps, SentStep};
 
 /// The maximum size of a stored step, which is below the metastore's limit for a value.
 const STORED_BYTES_MAX: usize = 900 << 10;
@@ -237,6 +240,10 @@ impl Runner {
     }
 
     async fn steps(&self, id: u64, run: &Run, enabled: &Enabled) -> Result<Outcome> {
+        if !enabled.await_approval(&self.context).await? {
+            let why = unapproved(AutomationKind::Workflow).to_string();
+            return Ok(Outcome::failed_at("approval", why));
+        }
         let mut scope = run.scope(id, &enabled.definition);
         let secrets = match self.secrets(enabled).await {
             Ok(secrets) => secrets,
@@ -268,6 +275,10 @@ impl Runner {
                  cannot use secrets",
             ));
         }
+        if enabled.how.needs_approval(&self.context) {
+            // They stay at the sites that perform the outward steps.
+            return Ok(json!({}));
+        }
         names
             .iter()
             .map(|name| Ok((name.clone(), Value::from(self.context.vault.reveal(name)?))))
@@ -284,6 +295,18 @@ impl Runner {
     ) -> Result<(StepState, Value)> {
         let workflow = &enabled.definition;
         let files = self.context.files_of(&enabled.how.owner)?;
+        if step.is_outward() && enabled.how.needs_approval(&self.context) {
+            let output = Box::pin(self.delegate(enabled, step, scope, entry)).await?;
+            return Ok((StepState::Done, output));
+        }
+        if matches!(step.action, Action::Run(_)) {
+            check_not_confined(&self.context, "`run` steps")?;
+        }
+        // Steps do not pass the dispatcher, which stops writes for a change of mode.
+        let _admitted = match step.is_outward() {
+            true => None,
+            false => Some(self.context.sites().admit_write().await?),
+        };
         // The operation log shows the program name to everyone who can see the change, and some of
         // them may not be allowed to see the workflow's file.
         let is_restricted = match self.context.is_mounted(&files, &workflow.path).await? {

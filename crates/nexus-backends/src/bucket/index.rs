@@ -52,6 +52,16 @@ pub(super) async fn open(
     Ok((rows, identity))
 }
 
+/// Durably removes the closed index for the cache named `cache`.
+pub(super) fn remove(from: &StoreOpener<'_>, cache: &str) -> Result<()> {
+    let path = in_data_folder(from, cache);
+    open_in_place(|| {
+        RedbMetastore::remove(&RedbConfig::new(path.as_path()))?;
+        let synced = File::open(from.folder).and_then(|folder| folder.sync_all());
+        synced.map_err(|error| unusable(&path, error))
+    })
+}
+
 fn in_data_folder(from: &StoreOpener<'_>, cache: &str) -> PathBuf {
     let name = cache.replace("cache", "index");
     from.folder.join(format!("{name}.redb"))

@@ -1,10 +1,12 @@
 //! The local folders of the zones that a node on a database leads. They hold only what can be
 //! rebuilt, and are removed when the zone leaves, so that nothing erased from it stays behind.
+//! The folder of a site's replica is not one of them.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
 
 use nexus_kernel::Result;
+use nexus_platform::data_folder::member::CLUSTER;
 use nexus_platform::folders::{ZONES, make_folder, remove_folder, zone_folder};
 
 pub(super) struct Folders {
@@ -54,10 +56,12 @@ impl Folders {
     }
 
     pub(super) async fn remove_if_unused(&self, id: &str) {
-        let open = self.open.lock().await;
+        let (open, folder) = (self.open.lock().await, zone_folder(&self.data, id));
+        let is_replica = folder.join(CLUSTER).exists() || folder.join("metastore.redb").exists();
         if !open.contains(id)
             && !self.leads(id)
-            && let Err(error) = remove_folder(&zone_folder(&self.data, id)).await
+            && !is_replica
+            && let Err(error) = remove_folder(&folder).await
         {
             tracing::warn!(%error, "cannot remove the folder of a zone that has left this node; will retry at the next start");
         }

@@ -1,6 +1,7 @@
 //! Converts a zone's folder between the stores of an ordinary zone and those of a Raft member.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::{fs, io};
 
 use nexus_config::stores::config_of;
@@ -15,6 +16,7 @@ use nexus_platform::folders::{ZONES, make_folder, remove_folder, zone_folder};
 use nexus_service_api::SystemEntropy;
 use nexus_services::zones::ListedZone;
 
+use crate::bucket::replica::Prefix;
 use crate::member_disk::{LOG, MemberDisk, blocking, state_file};
 use crate::{StoreOpener, redb};
 
@@ -24,7 +26,11 @@ const PORTS: usize = 100;
 const DETACHED: &str = "cluster.detached";
 
 /// The settings of a member whose data folder is the folder of one zone.
-pub(super) struct Folder(Box<Config>);
+pub(super) struct Folder {
+    config: Box<Config>,
+    /// Where the contents are, unless they are in the folder.
+    prefix: Option<Box<Prefix>>,
+}
 
 /// Returns an address that can be bound, and that no zone's member has, even one that is stopped.
 pub(super) async fn free_address(data: &Path, first: &str) -> Result<String> {
@@ -57,34 +63,52 @@ impl Folder {
         config.data = zone_folder(&node.data, &zone.id);
         // A member outlives the setting, and must still find its object store if that is open.
         config.member.sites_address.get_or_insert_default();
-        Ok(Self(Box::new(config)))
+        Ok(Self {
+            config: Box::new(config),
+            prefix: Prefix::of(node, zone)?.map(Box::new),
+        })
     }
 
     pub(super) fn member(&self) -> &MemberConfig {
-        &self.0.member
+        &self.config.member
     }
 
     /// Backups omit the credentials, so a restored site cannot vote with an old log.
     pub(super) fn credentials(&self) -> Result<Credentials> {
-        if !self.0.data.join(CLUSTER).join(CREDENTIALS).exists() {
+        if !self.config.data.join(CLUSTER).join(CREDENTIALS).exists() {
             return Err(Error::conflict(
                 "this site's copy of the zone was restored from a backup, or has begun to leave; \
                  run `nexus zones remove-site` at another site, and `nexus zones leave --force` \
                  here to keep the copy as an ordinary zone",
             ));
         }
-        Credentials::from_bytes(&read_credentials(&self.0.data)?)
+        Credentials::from_bytes(&read_credentials(&self.config.data)?)
     }
 
     pub(super) async fn disk(&self) -> Result<MemberDisk> {
-        let config = self.0.clone();
-        blocking(move || MemberDisk::open(&config)).await
+        self.disk_with(self.prefix.as_deref()).await
+    }
+
+    /// The bucket is opened here, so that its uploads do not run on the threads of Raft.
+    async fn disk_with(&self, prefix: Option<&Prefix>) -> Result<MemberDisk> {
+        let config = self.config.clone();
+        let mut disk = blocking(move || MemberDisk::open(&config)).await?;
+        if let Some(prefix) = prefix {
+            match prefix.open().await {
+                Ok(bucket) => disk.bucket = Some(Arc::new(bucket)),
+                Err(error) => {
+                    drop(disk.close_all().await);
+                    return Err(error);
+                }
+            }
+        }
+        Ok(disk)
     }
 
     /// Removes what an earlier attempt has left, and creates an empty Raft log.
     async fn new_disk(&self) -> Result<MemberDisk> {
-        let own = self.0.data.join(CLUSTER);
-        make_folder(&self.0.data).await?;
+        let own = self.config.data.join(CLUSTER);
+        make_folder(&self.config.data).await?;
         remove_folder(&own).await?;
         make_folder(&own).await?;
         self.disk().await
@@ -95,7 +119,7 @@ impl Folder {
         disk.is_founding = true;
         let credentials = sites::found(&disk, address, site, &SystemEntropy).await;
         disk.close_all().await?;
-        write_credentials(&self.0.data, &credentials?.to_bytes())
+        write_credentials(&self.config.data, &credentials?.to_bytes())
     }
 
     pub(super) async fn join(&self, address: &str, token: &str, is_witness: bool) -> Result<()> {
@@ -103,7 +127,7 @@ impl Folder {
         let joining = nexus_driver_raft::join(&disk, address, token, is_witness, &SystemEntropy);
         let credentials = Box::pin(joining).await;
         disk.close_all().await?;
-        write_credentials(&self.0.data, &credentials?.to_bytes())?;
+        write_credentials(&self.config.data, &credentials?.to_bytes())?;
         // Without its rows the zone is empty, whatever else a crash leaves.
         RedbMetastore::remove(&self.metastore())?;
         self.change(Box::new(remove_derived)).await
@@ -112,15 +136,24 @@ impl Folder {
     /// The credentials go first, so that the member never starts with a log that it has committed
     /// alone. The log goes last, so that the steps between can be repeated.
     pub(super) async fn detach(&self) -> Result<()> {
-        let (own, detached) = (self.0.data.join(CLUSTER), self.0.data.join(DETACHED));
-        make_folder(&self.0.data).await?;
+        let (own, detached) = (
+            self.config.data.join(CLUSTER),
+            self.config.data.join(DETACHED),
+        );
+        make_folder(&self.config.data).await?;
         remove_folder(&detached).await?;
         // A cluster's own zone has this subfolder too, but no log in it.
         if !own.join(LOG).exists() {
             return Ok(());
         }
         self.change(Box::new(remove_credentials)).await?;
-        let disk = self.disk().await?;
+        let disk = match self.prefix.as_deref() {
+            Some(prefix) if prefix.is_temporary => {
+                prefix.move_to_disk().await?;
+                self.disk_with(None).await?
+            }
+            prefix => self.disk_with(prefix).await?,
+        };
         let generation = sites::detach(&disk).await;
         disk.close_all().await?;
         if let Some(generation) = generation? {
@@ -137,12 +170,12 @@ impl Folder {
     }
 
     fn metastore(&self) -> RedbConfig {
-        redb::config(&StoreOpener::root(&self.0))
+        redb::config(&StoreOpener::root(&self.config))
     }
 
     /// Changes the entries of the folder durably.
     async fn change(&self, change: Change) -> Result<()> {
-        let folder = self.0.data.clone();
+        let folder = self.config.data.clone();
         blocking(move || {
             change(&folder)
                 .and_then(|()| fs::File::open(&folder)?.sync_all())

@@ -12,6 +12,7 @@ use nexus_driver_raft::{Cluster, Following, Lane, Operator, sites};
 use nexus_host::OpenStores;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::{Clock, SystemClock, SystemEntropy};
+use nexus_store_api::Managed;
 use parking_lot::Mutex;
 use tokio::io::{DuplexStream, copy_bidirectional_with_sizes, duplex};
 use tokio::sync::mpsc;
@@ -28,6 +29,8 @@ const PIPE_BYTES: usize = 64 << 10;
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The pause after a leader with a full disk has handed over, in case all disks are full.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(10);
+/// The interval at which deleted contents are removed from the packs in the site's bucket.
+const SCRUB_EVERY: Duration = Duration::from_secs(3600);
 /// How long a removal waits for an election.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -81,7 +84,8 @@ impl Member {
         tokio::select! {
             error = self.cluster.failed() => { self.failure.get_or_init(|| error); }
             () = self.accept(zone, &arrivals) => {}
-            () = self.hand_over_when_full() => {}
+            () = self.hand_over_when_unfit() => {}
+            () = self.scrub_bucket() => {}
             () = self.stopped.cancelled() => {}
             () = arrivals.closed() => {}
         }
@@ -108,14 +112,36 @@ impl Member {
         self.disk.spare_bytes() == Some(0)
     }
 
-    /// A leader with a full disk would refuse the writes of all sites.
-    async fn hand_over_when_full(&self) {
+    fn has_failing_uploads(&self) -> bool {
+        let bucket = self.disk.bucket.as_ref();
+        bucket.is_some_and(|it| it.has_failing_uploads())
+    }
+
+    /// A leader with a full disk would refuse the writes of all sites. One without its bucket can
+    /// still write, so it hands over only once, in case all buckets are down.
+    async fn hand_over_when_unfit(&self) {
+        let mut was_failing = false;
         loop {
             self.cluster.leadership().await;
             sleep(LOOK_EVERY).await;
-            if self.is_full() {
+            let is_failing = self.has_failing_uploads();
+            if self.is_full() || is_failing && !was_failing {
                 self.cluster.hand_over().await;
                 sleep(HAND_OVER_EVERY).await;
+            }
+            was_failing = is_failing;
+        }
+    }
+
+    /// A follower cannot tell an erasure from another deletion, and a pack could keep either for ever.
+    async fn scrub_bucket(&self) {
+        loop {
+            sleep(SCRUB_EVERY).await;
+            let Some(objects) = self.disk.bucket.as_ref().map(|it| it.objects()) else {
+                continue;
+            };
+            if let Err(error) = objects.scrub().await {
+                tracing::warn!(%error, "cannot remove deleted contents from a replica's bucket; will retry");
             }
         }
     }
@@ -131,6 +157,14 @@ impl Member {
     }
 
     pub(super) async fn open(&self) -> Result<OpenStores> {
+        let mut open = self.open_in_role().await?;
+        if let Some(bucket) = &self.disk.bucket {
+            open.managed.push(bucket.clone());
+        }
+        Ok(open)
+    }
+
+    async fn open_in_role(&self) -> Result<OpenStores> {
         if let Some(term) = self.cluster.leads() {
             *self.opened.lock() = Some(Opened::Leader {
                 term: term.number(),
@@ -171,6 +205,10 @@ impl Member {
 
 #[async_trait]
 impl SiteMember for Member {
+    async fn evict(&self, site: SiteId) -> Result<()> {
+        self.cluster.evict_site(site).await
+    }
+
     fn leader(&self) -> Option<SiteId> {
         let leader = self.cluster.leader()?;
         self.cluster
@@ -251,6 +289,11 @@ impl SiteMember for Member {
                 ),
                 true if it.id == own && self.is_full() => Some(
                     "its disk is nearly full, so it avoids leading; free some space".to_owned(),
+                ),
+                true if it.id == own && self.has_failing_uploads() => Some(
+                    "uploads to its bucket fail, so new contents wait on its disk; check the \
+                     bucket, and see the node's log"
+                        .to_owned(),
                 ),
                 true => None,
             };

@@ -2,10 +2,10 @@
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    AddHook, CallPlugin, DisablePlugin, EnablePlugin, Hook, HookFailure, HookTime, ListHooks,
-    ListPlugins, PluginInfo, RemoveHook, ask,
+    AddHook, ApproveAutomation, AutomationKind, CallPlugin, DisablePlugin, EnablePlugin, Hook,
+    HookFailure, HookTime, ListHooks, ListPlugins, PluginInfo, RemoveHook, ask,
 };
-use nexus_client::Result;
+use nexus_client::{Client, Result};
 
 use super::workflow::spelt;
 use crate::app::App;
@@ -37,6 +37,8 @@ enum HookAction {
     /// List hooks in the order in which they are called, with their failure counts
     #[command(alias = "ls")]
     List,
+    /// Let this site call a hook of a zone that has several sites; for a URL, print this site's secret
+    Approve(Approve),
     /// Remove a hook
     #[command(aliases = ["rm", "delete"])]
     Remove {
@@ -78,6 +80,45 @@ struct Add {
     on_failure: HookFailure,
 }
 
+#[derive(Args, Debug)]
+pub(super) struct Approve {
+    /// The name that the list shows
+    name: String,
+    /// Fail unless it calls this URL or program, so that you approve what you reviewed
+    #[arg(long, value_name = "TARGET")]
+    if_match: Option<String>,
+}
+
+impl Approve {
+    pub(super) async fn send(
+        self,
+        app: &mut App,
+        client: &Client,
+        kind: AutomationKind,
+    ) -> Result<()> {
+        approve(app, client, kind, self.name, self.if_match).await
+    }
+}
+
+/// Approves a definition at this site. Like `add`, it prints only the secret, if there is one.
+pub(super) async fn approve(
+    app: &mut App,
+    client: &Client,
+    kind: AutomationKind,
+    name: String,
+    if_match: Option<String>,
+) -> Result<()> {
+    let request = ask!(ApproveAutomation {
+        kind,
+        name,
+        if_match
+    });
+    let approved = client.call(request).await?;
+    crate::report::note(&format!("approved {} ({})", approved.name, approved.target));
+    app.out
+        .show_each(&[approved], |it, _| it.secret.clone().unwrap_or_default())
+}
+
 impl Hooks {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
@@ -107,6 +148,7 @@ impl Hooks {
                     hook.secret.clone().unwrap_or_else(|| line(hook, style))
                 })
             }
+            HookAction::Approve(it) => it.send(app, &client, AutomationKind::Hook).await,
             HookAction::List => app
                 .out
                 .show_each(&client.call(ListHooks::default()).await?, line),
@@ -122,7 +164,10 @@ fn line(hook: &Hook, _: Style) -> String {
     let problem = hook
         .problem
         .as_ref()
-        .map(|why| format!(", last: {why}"))
+        .map(|why| match hook.failures {
+            0 => format!(", {why}"),
+            _ => format!(", last: {why}"),
+        })
         .unwrap_or_default();
     let when = format!(
         "{} {} {}",

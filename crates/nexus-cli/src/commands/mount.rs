@@ -55,6 +55,7 @@ Examples:
   nexus mount --daemon work                 Mount in the background
   nexus mount --at '2h ago' --daemon past   Mount the state of two hours ago, read-only
   nexus mount --as agent:alice work         Log changes on behalf of alice; needs an admin key
+  nexus mount /team bob:/team --replica     Hold a peer's directory as an equal site
   nexus mount --read-only --url http://10.0.0.7:2026 --key-file key work")]
 pub struct Mount {
     /// The mount point, which must be an empty folder
@@ -63,6 +64,9 @@ pub struct Mount {
     /// is the same as `nexus zones mount SOURCE DIRECTORY`
     #[arg(conflicts_with_all = ["zone", "at", "daemon", "foreground", "locks", "timeout", "cache", "shared_memory"])]
     source: Option<String>,
+    /// Keep a full copy of SOURCE at this site, as an equal; SOURCE may also be an invitation
+    #[arg(long, requires = "source", conflicts_with = "read_only")]
+    replica: bool,
     /// The zone to mount [default: the key's zone]; an administrator of the root zone can name any
     /// zone
     #[arg(long, value_name = "ZONE")]
@@ -137,6 +141,9 @@ impl Mount {
                 self.directory.to_string_lossy().into_owned(),
                 self.read_only,
             );
+            if self.replica {
+                return super::zone::mount_replica(app, source, path).await;
+            }
             return super::zone::mount(
                 app,
                 ask!(MountZone {

@@ -2,9 +2,9 @@
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    CreateExporter, CreateWebhook, Delivery, DeliveryState, ListDeliveries, ListExporters,
-    ListWebhooks, RemoveExporter, RemoveWebhook, ReplayWebhook, RotateWebhookSecret, Subscription,
-    ask,
+    AutomationKind, CreateExporter, CreateWebhook, Delivery, DeliveryState, ListDeliveries,
+    ListExporters, ListWebhooks, RemoveExporter, RemoveWebhook, ReplayWebhook, RotateWebhookSecret,
+    Subscription, ask,
 };
 use nexus_client::{Result, Revision};
 
@@ -59,6 +59,8 @@ enum WebhookAction {
     /// List webhooks, each with the revision that it has reached
     #[command(alias = "ls")]
     List,
+    /// Let this site send a webhook of a zone that has several sites, and print this site's secret
+    Approve(super::hooks::Approve),
     /// Remove a webhook
     #[command(aliases = ["rm", "delete"])]
     Remove {
@@ -116,6 +118,9 @@ impl Webhooks {
                         overlap_seconds
                     }))
                     .await?
+            }
+            WebhookAction::Approve(it) => {
+                return it.send(app, &client, AutomationKind::Webhook).await;
             }
             WebhookAction::List => {
                 let all = client.call(ListWebhooks::default()).await?;

@@ -2,13 +2,14 @@
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    AllowCommands, CancelRun, DecideApproval, DeleteRun, DisableWorkflow, EnableWorkflow, GetRun,
-    ListApprovals, ListRuns, ListWorkflows, RetryRun, RunState, RunWorkflow, TestWorkflow,
-    WorkflowRun, ask,
+    AllowCommands, AutomationKind, CancelRun, DecideApproval, DeleteRun, DisableWorkflow,
+    EnableWorkflow, GetRun, ListApprovals, ListRuns, ListWorkflows, RetryRun, RunState,
+    RunWorkflow, TestWorkflow, WorkflowRun, ask,
 };
 use nexus_client::{Client, Error, Result, Revision, Timestamp};
 use serde_json::Value;
 
+use super::hooks::approve as approve_here;
 use crate::app::App;
 use crate::format::printable_lines;
 use crate::shared_args::named;
@@ -56,6 +57,14 @@ enum Action {
         #[arg(value_name = "WORKFLOW")]
         path: String,
         /// Fail unless the file has this etag, so that you enable the version that you reviewed
+        #[arg(long, value_name = "ETAG")]
+        if_match: Option<String>,
+    },
+    /// Let this site run an enabled workflow of a zone that has several sites
+    Allow {
+        /// The workflow's path
+        path: String,
+        /// Fail unless the enabled text has this etag, so that you allow the version that you reviewed
         #[arg(long, value_name = "ETAG")]
         if_match: Option<String>,
     },
@@ -186,6 +195,9 @@ impl Workflow {
                 crate::report::warn_all(&enabled.warnings);
                 vec![enabled]
             }
+            Action::Allow { path, if_match } => {
+                return approve_here(app, &client, AutomationKind::Workflow, path, if_match).await;
+            }
             Action::Disable { workflow } => {
                 vec![client.call(ask!(DisableWorkflow { workflow })).await?]
             }
@@ -234,12 +246,9 @@ impl Workflow {
                 return show(app, &client.call(test).await?);
             }
             Action::Commands { directory, forbid } => {
-                let allowed = client
-                    .call(ask!(AllowCommands { directory, forbid }))
-                    .await?;
-                return app
-                    .out
-                    .show_each(&allowed.directories, |directory, _| directory.clone());
+                let request = ask!(AllowCommands { directory, forbid });
+                let allowed = client.call(request).await?.directories;
+                return app.out.show_each(&allowed, |it, _| it.clone());
             }
         };
         let node = zones::of_node(app.url()).to_owned();

@@ -24,7 +24,7 @@ mod sites;
 
 use checked::Checked;
 use export::Export;
-pub(super) use mounts::mount;
+pub(super) use mounts::{mount, mount_replica};
 
 /// The size of the buffer for reading an archive.
 const BUFFER_BYTES: usize = 1 << 20;

@@ -61,6 +61,16 @@ impl Cluster {
         }))
     }
 
+    /// Begins to remove the member of `site`, if the group has no leader and this member is the only
+    /// other voter. That site must have given its member up for good, and must never evict this one.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if this member has stopped.
+    pub async fn evict_site(&self, site: u64) -> Result<()> {
+        self.host.root.ask(move |group| group.evict(site)).await
+    }
+
     /// Irreversibly stops the zones from following the root zone's members and leader. Every member
     /// must run this version. Returns the remaining members that all zones had at the first call.
     ///

@@ -198,11 +198,13 @@ impl Group {
         }
         let raft = &mut self.raw.raft;
         // During a leadership transfer, proposals wait until the term ends or the transfer is
-        // abandoned.
+        // abandoned. Between sites they also wait for a change of the voters, so that no later entry
+        // is committed without the new voter. An eviction relies on that.
+        let awaits_voters = self.incarnations.is_some() && raft.has_pending_conf();
         let leading = self
             .leading
             .as_mut()
-            .filter(|_| raft.lead_transferee.is_none());
+            .filter(|_| raft.lead_transferee.is_none() && !awaits_voters);
         let Some(leading) = leading.filter(|leading| !leading.gathered.is_empty()) else {
             return;
         };

@@ -101,7 +101,11 @@ impl ObjectStore for Replicated {
     }
 
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        self.leader.replica.other_copy(key).await
+        // A site's own store may be a bucket behind a cache.
+        match self.leader.lasting(self.own.get_uncached(key).await)? {
+            None => self.leader.replica.other_copy(key).await,
+            behind => Ok(behind),
+        }
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {

@@ -8,13 +8,12 @@ use nexus_api::crossing::Rewriter;
 use nexus_api::{Batch, GetSharing, Merge, Operation, Remove, Rename, Restore, Right, Undo};
 use nexus_dispatch::requests::{Feed, RemoveDirectory, Watch, WatchStart};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
-use nexus_fs::{Ino, normalize};
+use nexus_fs::Ino;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Guest;
 
 use crate::mounts::feeds;
-use crate::mounts::globs;
 use crate::mounts::idempotency;
 use crate::mounts::mapping::{Mapping, Side};
 use crate::mounts::names;
@@ -89,22 +88,8 @@ impl Site {
             side: Side::Entrance { home },
             _keeps: Some(Box::new(Arc::clone(&self.node))),
         });
-        let (rewrite, parts) = (request.rewrite, request.parts());
-        for (path, _) in parts.paths {
-            path.truncate(normalize(path)?.len());
-            mapping.inward(path);
-        }
-        for glob in parts.globs {
-            *glob = globs::within(&mapping.inner, glob);
-        }
-        for name in parts.names.into_iter().chain(parts.subject) {
-            mapping.inward_name(name);
-        }
-        for fence in &mut caller.context.fences {
-            let mut resource = fence.resource.to_string();
-            mapping.inward(&mut resource);
-            fence.resource = resource.into();
-        }
+        let rewrite = request.rewrite;
+        mapping.inward_request(&mut caller.context, &mut request)?;
         let answer = self.serve_tree(&caller, request).await;
         let mut answer = answer.map_err(|error| mapping.error(error))?;
         rewrite(&mut answer, &(mapping as Arc<dyn Rewriter>))?;

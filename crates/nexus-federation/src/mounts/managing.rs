@@ -38,6 +38,17 @@ pub(crate) enum Action {
         kind: SplitKind,
     },
     Adopt,
+    /// Returns the [`Location`] of a directory.
+    Locate,
+}
+
+/// Where a directory of a tree is stored.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Location {
+    pub zone: String,
+    /// The path in that zone.
+    pub path: String,
+    pub has_mounts: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -64,7 +75,15 @@ pub(crate) struct Delegated {
 
 impl Delegated {
     pub(crate) fn is_change(&self) -> bool {
-        !matches!(self.action, Action::CheckMountPoint)
+        !matches!(self.action, Action::CheckMountPoint | Action::Locate)
+    }
+
+    /// Returns whether the action concerns the zones of one site, so that no other site performs it.
+    pub(crate) const fn is_for_own_site(&self) -> bool {
+        matches!(
+            self.action,
+            Action::Mount(_) | Action::Unmount | Action::Locate
+        )
     }
 }
 
@@ -121,23 +140,19 @@ impl Place {
             let (site, files) = (&self.site, self.site.state.files(&self.who));
             let enters = matches!(
                 action,
-                Action::Share { .. } | Action::Unshare(_) | Action::Split { .. }
+                Action::Share { .. } | Action::Unshare(_) | Action::Split { .. } | Action::Locate
             );
             let Some((point, rest)) = files.mount_on(&self.path, At::Latest, enters).await? else {
+                if matches!(action, Action::Join(_) | Action::Split { .. }) {
+                    site.state.check_not_shared()?;
+                }
+                // A follower cannot rehearse a change.
                 if matches!(
                     action,
                     Action::CheckMountPoint | Action::Mount(_) | Action::Join(_)
-                ) {
+                ) && !site.state.follows()
+                {
                     files.check_mount_point(&self.path).await?;
-                }
-                if matches!(
-                    action,
-                    Action::CheckMountPoint
-                        | Action::Mount(_)
-                        | Action::Join(_)
-                        | Action::Split { .. }
-                ) {
-                    site.state.check_not_shared()?;
                 }
                 return self.perform(action).await;
             };
@@ -177,7 +192,18 @@ impl Place {
             Action::Unshare(request) => reply(self.unshare(request.0)),
             Action::Split { name, kind } => reply(self.split(name, kind)),
             Action::Adopt => reply(self.adopt()),
+            Action::Locate => self.locate().boxed(),
         }
+    }
+
+    async fn locate(&self) -> Result<Value> {
+        let files = self.site.state.files(&self.who);
+        let (path, points) = files.mounts_below(&self.path, At::Latest).await?;
+        Ok(encode(Location {
+            zone: self.site.state.name.clone(),
+            path,
+            has_mounts: !points.is_empty(),
+        }))
     }
 }
 

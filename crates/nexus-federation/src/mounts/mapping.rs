@@ -5,10 +5,12 @@ use std::any::Any;
 use nexus_api::UNREACHABLE;
 use nexus_api::crossing::Rewriter;
 use nexus_api::path::{below, shown};
+use nexus_dispatch::AnyRequest;
 use nexus_fs::normalize;
 use nexus_kernel::{Error, Result};
+use nexus_service_api::Context;
 
-use crate::mounts::names;
+use crate::mounts::{globs, names};
 
 /// The error facts that hold paths.
 const PATH_FACTS: &[&str] = &[
@@ -48,6 +50,8 @@ pub(crate) enum Side {
         /// The zone or peer that has the mount point. `None` for the same zone.
         home: Option<String>,
     },
+    /// Reverses an `Entrance`, for a request that a follower passes on to the leader's entrance.
+    Exit { home: String },
 }
 
 impl Mapping {
@@ -61,6 +65,27 @@ impl Mapping {
         rebase(path, &self.outer, &self.inner)
     }
 
+    /// Rewrites the paths, globs and names of a request, and the fences of its caller.
+    pub(crate) fn inward_request(&self, who: &mut Context, request: &mut AnyRequest) -> Result<()> {
+        let parts = request.parts();
+        for (path, _) in parts.paths {
+            path.truncate(normalize(path)?.len());
+            self.inward(path);
+        }
+        for glob in parts.globs {
+            *glob = globs::within(&self.inner, glob);
+        }
+        for name in parts.names.into_iter().chain(parts.subject) {
+            self.inward_name(name);
+        }
+        for fence in &mut who.fences {
+            let mut resource = fence.resource.to_string();
+            self.inward(&mut resource);
+            fence.resource = resource.into();
+        }
+        Ok(())
+    }
+
     /// Rewrites `kind:id` in a request.
     pub(crate) fn inward_name(&self, name: &mut String) {
         *name = match &self.side {
@@ -71,6 +96,7 @@ impl Mapping {
             Side::Entrance { home: Some(home) } => {
                 names::of_actor(name, |id| names::arriving(home, id))
             }
+            Side::Exit { home } => names::of_actor(name, |id| names::leaving(home, id)),
             _ => return,
         };
     }
@@ -88,7 +114,7 @@ impl Rewriter for Mapping {
     fn point(&self) -> Option<u64> {
         match self.side {
             Side::MountPoint { ino, .. } => ino,
-            Side::Entrance { .. } => None,
+            Side::Entrance { .. } | Side::Exit { .. } => None,
         }
     }
 
@@ -151,6 +177,7 @@ impl Rewriter for Mapping {
             Side::Entrance { home: Some(home) } => {
                 names::of_actor(name, |id| names::leaving(home, id))
             }
+            Side::Exit { home } => names::of_actor(name, |id| names::arriving(home, id)),
             _ => return,
         };
     }

@@ -124,6 +124,9 @@ impl Place {
     #[compile_once]
     pub(crate) async fn mount(&self, new: NewMount) -> Result<ZoneMount> {
         let _busy = self.site.state.mark_busy();
+        if self.site.state.is_shared() {
+            return self.mount_at_site(new).await;
+        }
         let (directory, read_only) = (&new.directory, new.read_only);
         match &new.target {
             Target::Here => self.mount_own_directory(directory, read_only).await,
@@ -158,39 +161,21 @@ impl Place {
             _ => state.shares.check_operator(&self.who.principal)?,
         }
         let Some(mount) = mount else {
-            state.zone.remove_mount_point(&self.who, stat.ino).await?;
+            site.remove_mount_point(&self.who, stat.ino.0).await?;
             return Ok(ZoneMount {
                 path: self.written.clone(),
                 ..ZoneMount::default()
             });
         };
+        if state.is_shared() {
+            site.end_mount_at_sites(&self.who, &mount).await?;
+            return Ok(self.describe(&mount));
+        }
         let problem = site.end_mount(&self.who, &mount).await?;
         Ok(ZoneMount {
             problem,
             ..self.describe(&mount)
         })
-    }
-
-    /// Adds the reference for a new mount to the zone `target`.
-    pub(crate) async fn attach_to(
-        &self,
-        target: &str,
-        mount: &MountRecord,
-        directory: u64,
-    ) -> Result<()> {
-        let reference = Box::new(Reference {
-            id: mount.reference.clone(),
-            directory,
-            holder: Some(self.site.state.name.clone()),
-            read_only: mount.read_only,
-            created_by: mount.created_by.clone(),
-            kind: ReferenceKind::Local,
-            revocation: Revocation::default(),
-        });
-        let who = SentContext(self.who.clone());
-        self.site
-            .call(target, Call::Attach { who, reference })
-            .await
     }
 
     /// Mounts a directory of another zone, and gives the administrators a role in it.
@@ -215,7 +200,7 @@ impl Place {
                 read_only,
             )
             .await?;
-        let attach = Box::pin(self.attach_to(name, &mount, ino));
+        let attach = Box::pin(site.attach_to(&self.who, name, &mount, ino));
         let described = self
             .establish(mount.clone(), attach, Some(&topology))
             .await?;
@@ -280,7 +265,9 @@ impl Site {
     /// for an unknown source, and `InvalidArgument` if the mount would close a cycle.
     pub async fn mount(self, who: Context, request: MountZone) -> Result<ZoneMount> {
         run_to_completion(async move {
-            self.state.check_not_shared()?;
+            if request.root_of.is_some() || who.principal.is_from_other_site() {
+                self.state.check_not_shared()?;
+            }
             let new = self.resolve_source(&who, &request).await?;
             match &request.root_of {
                 Some(actor) => {
@@ -353,6 +340,27 @@ impl Site {
         Ok(())
     }
 
+    /// Adds the reference for a new mount to the zone `target`.
+    pub(crate) async fn attach_to(
+        &self,
+        who: &Context,
+        target: &str,
+        mount: &MountRecord,
+        directory: u64,
+    ) -> Result<()> {
+        let reference = Box::new(Reference {
+            id: mount.reference.clone(),
+            directory,
+            holder: Some(self.state.name.clone()),
+            read_only: mount.read_only,
+            created_by: mount.created_by.clone(),
+            kind: ReferenceKind::Local,
+            revocation: Revocation::default(),
+        });
+        let who = SentContext(who.clone());
+        self.call(target, Call::Attach { who, reference }).await
+    }
+
     /// Adds the reference for a mount that a root administrator is making in another zone.
     pub(crate) async fn attach(&self, who: Context, mut reference: Reference) -> Result<()> {
         let (who, id) = (self.as_root_administrator(&who), reference.id.clone());
@@ -422,6 +430,8 @@ impl Site {
         // The mount may still exist for a node that has taken this zone over.
         self.node.confirm_leadership().await?;
         match &mount.target {
+            // Only the site that made the mount can release it. Its reconciler does so at the latest.
+            _ if self.state.is_shared() || !self.state.leads_on(mount) => Ok(()),
             Target::Zone(name) => self.release_in(name, mount.reference.clone()).await,
             Target::Peer(name) => match self.peer(name) {
                 Ok(peer) => peer.release(&mount.reference).await,

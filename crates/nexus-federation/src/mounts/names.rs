@@ -88,6 +88,13 @@ pub(crate) fn of_actor(actor: &str, step: impl FnOnce(&str) -> String) -> String
     }
 }
 
+/// Returns whether `kind:id` names somebody of the zone `home`.
+pub(crate) fn is_of(home: &str, actor: &str) -> bool {
+    actor
+        .split_once(':')
+        .is_some_and(|(_, id)| without(id, home).is_some())
+}
+
 /// Returns an actor whose id is qualified as the zone `zone` writes it.
 pub(crate) fn actor_in(zone: &str, actor: &str) -> String {
     of_actor(actor, |id| without(id, zone).unwrap_or(id).to_owned())

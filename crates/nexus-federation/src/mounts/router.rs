@@ -55,6 +55,7 @@ mod undoing;
 mod uploading;
 mod watching;
 
+pub(crate) use buckets::object_paths;
 pub use handlers::ROUTED_OPERATIONS;
 pub(crate) use listing::CURSOR;
 pub use uploading::upload_state;
@@ -158,7 +159,8 @@ impl Router {
             _ if self.space.site().state.is_relaying() => Err(Itinerary::decline()),
             Route::Here => self.here(caller, request).await,
             Route::Apart(_)
-                if request.get::<Batch>().is_some() || request.get::<Rename>().is_some() =>
+                if (request.get::<Batch>().is_some() || request.get::<Rename>().is_some())
+                    && !self.space.site().state.is_shared() =>
             {
                 self.across_zones(caller, request).await
             }
@@ -228,7 +230,7 @@ impl Router {
     }
 
     /// Returns the mount points below a directory. There are none if it cannot be read, because the
-    /// request on the directory itself reports that.
+    /// request on the directory itself reports that. Those of other sites are named as left out.
     async fn below(&self, who: &Context, path: &str, at: &At) -> Result<(String, Vec<Point>)> {
         use nexus_kernel::Kind::{Corrupt, Unavailable};
         if self.space.locate(who, path, at, true).await?.is_some() {
@@ -240,6 +242,11 @@ impl Router {
             }
             found => {
                 let (top, mut points) = found?;
+                let state = &self.space.site().state;
+                let is_barred =
+                    |it: &mut Point| state.check_may_cross(&who.principal, &it.mount).is_err();
+                self.left_out
+                    .extend(points.extract_if(.., is_barred).map(|it| it.path));
                 self.keep_included(who, &top, at, &mut points).await?;
                 Ok((top, points))
             }

@@ -12,6 +12,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, Fence};
 
 use crate::mounts::mapping::{Mapping, Side, split_resource};
+use crate::mounts::names;
 use crate::mounts::rules::OUTDATED_RULES;
 use crate::records::{MountRecord, Target};
 use crate::site::Site;
@@ -131,6 +132,10 @@ impl Point {
         {
             *subject = self.site.full_name(subject).await?;
             parts.names.push(subject);
+        }
+        // The target knows everybody who comes from a shared zone under that zone's name.
+        if let (Some(_), Some(target)) = (self.mount.site(), self.mount.label()) {
+            parts.names.retain(|name| names::is_of(&target, name));
         }
         parts
             .names

@@ -12,6 +12,7 @@ use nexus_service_api::Context;
 use nexus_service_api::guest::{self, EVERYONE};
 use nexus_services::task::run_to_completion;
 
+use crate::mounts::at_sites::site_of;
 use crate::mounts::managing::Action;
 use crate::mounts::mounting::Place;
 use crate::mounts::names;
@@ -131,6 +132,7 @@ impl Site {
             if let (ReferenceKind::Local, Some(home)) = (&reference.kind, &reference.holder)
                 && reference.directory == Ino::ROOT.0
                 && !self.state.is_shared()
+                && site_of(&reference.id).is_none()
             {
                 let reference = reference.id.clone();
                 if let Some(Some(split)) = self.try_call(home, Call::SplitOf { reference }).await? {
@@ -318,7 +320,7 @@ impl Place {
             state.add_mount(&self.who, mount.clone()).await?;
             site.check_no_cycle(name, true).await?;
             // Whether or not the reference was added, the directory is still unchanged.
-            self.attach_to(name, mount, Ino::ROOT.0)
+            site.attach_to(&self.who, name, mount, Ino::ROOT.0)
                 .await
                 .map_err(not_applied)?;
             topology.confirm().await?;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use nexus_api::{At, MOUNT_ENDED, Retry, Right, Rights};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
 use nexus_fs::{At as When, Ino, MountPoint};
-use nexus_kernel::{Error, Outcome, Result};
+use nexus_kernel::{Durability, Error, Outcome, Result};
 use nexus_service_api::guest::{EVERYONE, mount_ended};
 use nexus_service_api::{Context, Principal, RETRY_AFTER_MS, join_prefixes};
 use tokio::time::Instant;
@@ -116,8 +116,14 @@ impl Site {
         &self,
         point: &Point,
         caller: Caller,
-        request: AnyRequest,
+        mut request: AnyRequest,
     ) -> Result<AnyAnswer> {
+        // A sync is served by the leader, which may be at another site.
+        if self.state.is_shared()
+            && let Some(durability) = request.parts().durability
+        {
+            *durability = Durability::Sync;
+        }
         let is_changing = || matches!(&point.mount.target, Target::Zone(name) if self.node.is_changing_mode(name));
         let was_changing = is_changing();
         let answer = self.send_to_target(point, caller, request).await;
@@ -145,7 +151,7 @@ impl Site {
         let only_commits =
             request.policy.retry == Retry::WithKey && request.row.right != Right::Read;
         if mount.target != Target::Here {
-            state.check_not_shared()?;
+            state.check_may_cross(&caller.context.principal, mount)?;
             // A commit beyond the mount proves nothing about this zone's keys and roles. A follower has passed
             // its whole barrier.
             if only_commits && !is_preparation(&request) && !state.is_read_only {
@@ -213,6 +219,10 @@ impl Site {
     /// Records that a request leaves for another zone. A follower sends only the changes that it relays.
     async fn note_crossing(&self, point: &Point, zone: &str, right: Right) -> Result<()> {
         let (state, is_change) = (&self.state, right != Right::Read);
+        // No other member has a copy of a shared zone, so none can relay its requests.
+        if state.is_shared() {
+            return Ok(());
+        }
         if state.is_relaying() {
             if let Some(subzone) = state.subzone_behind(&point.mount) {
                 self.confirm_handed_down(&subzone).await?;

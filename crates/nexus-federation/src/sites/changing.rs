@@ -47,6 +47,7 @@ enum Step {
     Commit,
     Detach,
     Enable,
+    /// Synchronisation ends, and the other sites pass on what is not in their files.
     Disable,
     /// The coordinator founds the Raft group, and the other sites join it.
     Unite,
@@ -391,7 +392,12 @@ impl Roster {
 
     async fn perform(&self, step: Step, change: &mut Change, coordinates: bool) -> Result<()> {
         match step {
-            Step::Hold => self.ask(ModeCall::Recall).await,
+            Step::Hold => {
+                if !coordinates && change.to != Consistency::Eventual {
+                    self.check_no_fuse_mounts().await?;
+                }
+                self.ask(ModeCall::Recall).await
+            }
             Step::Freeze => {
                 if coordinates {
                     sleep(GRACE).await;
@@ -402,6 +408,7 @@ impl Roster {
             Step::Drain => self.ask(ModeCall::drain(u32::MAX)).await,
             Step::CatchUp => self.consensus()?.catch_up(&self.zone).await,
             Step::Keep => {
+                self.leave_locks_to_coordinator(change.coordinator).await?;
                 // All sites have drained and take no writes, so no further conflict can arise.
                 self.ask::<()>(ModeCall::CHECK_CONFLICTS).await?;
                 if coordinates {
@@ -412,11 +419,20 @@ impl Roster {
                 if !self.kept_zones().contains(&name) {
                     self.root.node.copy_zone(&self.zone, &name).await?;
                 }
-                self.release_references(&name).await
+                self.release_references(&name).await?;
+                self.check_no_fuse_mounts().await
             }
             Step::Detach => self.stop_voting().await,
-            Step::Enable => self.ask(ModeCall::Set(Consistency::Eventual)).await,
-            Step::Disable => self.ask(ModeCall::Set(Consistency::Strong)).await,
+            Step::Enable => {
+                self.leave_locks_to_home().await?;
+                self.ask(ModeCall::Set(Consistency::Eventual)).await
+            }
+            Step::Disable => {
+                if !coordinates {
+                    self.bequeath(change).await?;
+                }
+                self.ask(ModeCall::Set(Consistency::Strong)).await
+            }
             Step::Unite => {
                 self.update(|group| group.is_voting = true).await?;
                 match coordinates {
@@ -433,6 +449,17 @@ impl Roster {
             Step::SetMode if coordinates => self.ask(ModeCall::Set(change.to)).await,
             Step::Commit | Step::SetMode => Ok(()),
         }
+    }
+
+    /// A FUSE mount knows files by their inode numbers, which belong to other files in the new copy.
+    async fn check_no_fuse_mounts(&self) -> Result<()> {
+        if !self.ask::<bool>(ModeCall::HasFuseMounts).await? {
+            return Ok(());
+        }
+        Err(Error::conflict(
+            "a FUSE mount at this site uses the zone, and could not follow when the site's copy is \
+             replaced; change the mode at that site, or unmount there and try again a minute later",
+        ))
     }
 
     /// Adds the reference of one of this site's mounts to the copy that has replaced its own.

@@ -4,14 +4,15 @@ use bytes::Bytes;
 use nexus_api::{Consistency, JoinReplica, ReplicaInvitation, ShareReplica, ShareZone, ask};
 use nexus_dispatch::AnyRequest;
 use nexus_dispatch::requests::Raw;
-use nexus_kernel::{Error, Kind, Outcome, Result};
+use nexus_fs::normalize;
+use nexus_kernel::{Error, Kind, Outcome, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_proto::v1::EnrolSiteRequest;
 use nexus_service_api::{Context, PrincipalKind, Rights};
 use nexus_services::register::check_label;
 use nexus_services::task::run_to_completion;
 
-use super::group::{Group, Invite, Member, SITES_MAX, check_voters};
+use super::group::{Group, Invite, Member, Offer, SITES_MAX, check_voters};
 use super::line::{connect, is_down};
 use super::messages::{Enrolment, ModeCall, Welcome, from_json, to_json, unreadable};
 use super::roster::Roster;
@@ -19,7 +20,7 @@ use super::status::notes;
 use crate::mounts::joining::already_used;
 use crate::records::Address;
 use crate::site::Site;
-use crate::transport::invitation::{Ticket, expiry, hash, matches};
+use crate::transport::invitation::{Ticket, credential, expiry, hash, matches};
 
 fn unknown_invitation() -> Error {
     Error::denied(
@@ -46,33 +47,87 @@ impl Site {
         let enrolment = from_json(&request.site)?;
         run_to_completion(async move { Ok(to_json(&roster.welcome(&id, enrolment).await?)) }).await
     }
+
+    /// Returns the invitations that are meant for the peer with this secret. Those that it has used
+    /// come first, and let it finish an interrupted join.
+    pub(crate) fn replicas_offered_to(&self, peer_secret: &str) -> Result<Vec<String>> {
+        let (now, mut offered) = (self.state.clock.now().0, Vec::new());
+        for zone in self.state.sites.zones() {
+            let roster = self.roster(&zone);
+            let Ok(group) = roster.group() else { continue };
+            for (id, invite) in &group.invitations {
+                if let Some(offer) = &invite.offer
+                    && matches(peer_secret, &offer.peer_hash)
+                    && invite
+                        .used_by
+                        .map_or(invite.expires > now, |it| group.has(it))
+                    && let Some(address) = group.address(group.own)
+                {
+                    let ticket = roster.ticket(id.clone(), address.clone(), &offer.path)?;
+                    offered.push((invite.used_by.is_none(), ticket.to_text()));
+                }
+            }
+        }
+        offered.sort();
+        Ok(offered.into_iter().map(|it| it.1).collect())
+    }
+
+    /// Checks the parts of a request for an invitation that depend on no zone. Returns its expiry.
+    pub(super) fn check_invitation_request(&self, request: &ShareReplica) -> Result<Timestamp> {
+        let mut names = request.peer.iter().chain(&request.known_as);
+        names.try_for_each(|name| check_label("site", name))?;
+        expiry(request.expires, self.state.clock.now())
+    }
+}
+
+pub(super) fn has_mounts() -> Error {
+    Error::unsupported(
+        "there are mounts inside, which the other sites must not reach unasked; unmount them \
+         first, and mount them again afterwards",
+    )
 }
 
 impl Roster {
-    fn own_address(&self, url: Option<String>, fingerprint: Option<String>) -> Result<Address> {
+    pub(super) fn own_address(
+        &self,
+        url: Option<String>,
+        fingerprint: Option<String>,
+    ) -> Result<Address> {
         self.root.address(&ask!(ShareZone { url, fingerprint }))
+    }
+
+    /// The secret is derived, so that a peer can fetch an invitation that is stored only as a hash.
+    fn ticket(&self, id: String, address: Address, path: &str) -> Result<Ticket> {
+        let group = self.group()?;
+        Ok(Ticket {
+            address,
+            zone: self.zone.clone(),
+            secret: hash(&credential(&self.root.state.reveal(&group.secret)?, &id)),
+            share: id,
+            path: path.to_owned(),
+            is_for_replica: true,
+        })
+    }
+
+    /// Returns the offer for an invitation whose site is a peer of the root zone.
+    fn offer(&self, peer: Option<&str>, path: &str) -> Option<Offer> {
+        Some(Offer {
+            peer_hash: self.root.state.peer_keys.get(peer?)?.secret_hash.clone(),
+            path: path.to_owned(),
+        })
     }
 
     #[compile_once]
     pub(super) async fn invite(&self, request: ShareReplica) -> Result<ReplicaInvitation> {
         let (_turn, state) = (self.turn().await?, &self.root.state);
-        let now = state.clock.now();
-        let expires = expiry(request.expires, now)?;
-        request
-            .peer
-            .iter()
-            .try_for_each(|name| check_label("site", name))?;
+        let (now, path) = (state.clock.now(), normalize(&request.path)?);
+        let expires = self.root.check_invitation_request(&request)?;
         let mode = self.mode().await?;
         self.check_can_share(mode).await?;
         let address = self.introduce(&request).await?;
-        let ticket = Ticket {
-            address,
-            zone: self.zone.clone(),
-            share: state.random(),
-            secret: [state.random(), state.random()].concat(),
-            path: "/".to_owned(),
-            is_for_replica: true,
-        };
+        let ticket = self.ticket(state.random(), address, path)?;
+        let offer = self.offer(request.peer.as_deref(), path);
+        let about_offer = offer.as_ref().map(|_| note_about_offer(path));
         let invite = Invite {
             secret_hash: hash(&ticket.secret),
             expires: expires.0,
@@ -82,10 +137,12 @@ impl Roster {
                 self.who.principal.key_id.clone(),
             ),
             used_by: None,
+            offer,
         };
         let others = self.group()?.others();
         let mut notes = notes(&self.zone, mode, others.len() + 2);
         notes.extend(self.note_about_subzone(mode).await?);
+        notes.extend(about_offer);
         self.try_update(|group| {
             group.invitations.retain(|_, it| {
                 it.used_by
@@ -146,12 +203,14 @@ impl Roster {
         if mode != Consistency::Eventual {
             self.consensus()?.check(&self.zone).await?;
         }
+        // The mounts of a zone that spans sites were made for that. Eventual mode would not keep them.
+        if mode != Consistency::Eventual
+            && self.group().is_ok_and(|it| it.is_voting && it.is_shared())
+        {
+            return Ok(());
+        }
         match self.ask(ModeCall::HasMounts).await? {
-            true => Err(Error::unsupported(
-                "the zone contains mounts, which lead to zones that the other sites must not \
-                 reach; unmount them first",
-            )
-            .with("zone", &self.zone)),
+            true => Err(has_mounts().with("zone", &self.zone)),
             false => Ok(()),
         }
     }
@@ -229,6 +288,7 @@ impl Roster {
             }
         } else {
             new.member.name = invite.name.clone().unwrap_or(new.member.name);
+            new.member.joined_after = group.members.len();
             self.check_invitation(invite).await?;
             check_newcomer(&group, &new, is_voting)?;
             if is_voting {
@@ -373,7 +433,11 @@ impl Roster {
             self.consensus()?.join(&self.zone, inviter).await?;
         }
         if let Some(path) = path
-            && self.root.whole_zone_at(&self.who, path).await.ok().as_ref() != Some(&self.zone)
+            && !self
+                .root
+                .locate_directory(&self.who, path)
+                .await
+                .is_ok_and(|it| it.zone == self.zone && it.path == "/")
         {
             self.root
                 .mount_new_zone(&self.who, &self.zone, path)
@@ -384,6 +448,14 @@ impl Roster {
         }
         self.update(|group| group.joining = None).await
     }
+}
+
+fn note_about_offer(path: &str) -> String {
+    format!(
+        "That site is a peer of this one, so it needs no invitation. It can run `nexus mount PATH \
+         PEER:{} --replica`.",
+        nexus_api::quoting::shell_word(path)
+    )
 }
 
 fn check_newcomer(group: &Group, new: &Enrolment, is_voting: bool) -> Result<()> {

@@ -58,6 +58,10 @@ pub(crate) struct Member {
     /// Whether the site created the zone, which therefore knows its users without a site name.
     #[serde(default)]
     pub is_first: bool,
+    /// How many sites the inviter knew when this one joined. It is 0 until that is known, because an
+    /// earlier version does not pass it on.
+    #[serde(default)]
+    pub joined_after: usize,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -69,6 +73,17 @@ pub(crate) struct Invite {
     /// The administrator who made the invitation, and the API key that was used.
     pub author: (String, Option<String>),
     pub used_by: Option<SiteId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offer: Option<Offer>,
+}
+
+/// Lets a peer of the root zone fetch an invitation.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Offer {
+    /// The hash of the peer's secret. A later peer with the same name has another.
+    pub peer_hash: String,
+    /// The path by which the peer asks for the zone.
+    pub path: String,
 }
 
 /// A change to or from eventual mode that is in progress.
@@ -140,6 +155,7 @@ impl Group {
         for (id, member) in theirs {
             if let Some(known) = self.members.get_mut(&id) {
                 known.is_removed |= member.is_removed;
+                known.joined_after = known.joined_after.max(member.joined_after);
                 continue;
             }
             check_label("site", &member.name)?;

@@ -79,7 +79,8 @@ impl Roster {
         self.check_settled(group)?;
         check_dispensable(group, group.own)?;
         if !group.is_voting {
-            return self.ask(ModeCall::drain(2)).await;
+            self.ask::<()>(ModeCall::drain(2)).await?;
+            return self.check_home_is_idle("leave with --force").await;
         }
         self.consensus()?.catch_up(&self.zone).await?;
         self.consensus()?.remove(&self.zone, group.own).await

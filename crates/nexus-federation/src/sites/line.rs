@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use super::group::{Credential, REMOVED};
 use super::messages::{
-    CONTROL, Control, FETCH, HEARTBEAT, Payload, RAFT, RELAY, RESPOND, SYNC, from_json, to_json,
-    unreadable,
+    CONTROL, Control, FETCH, HEARTBEAT, HOME, Payload, RAFT, RELAY, RESPOND, SYNC, from_json,
+    to_json, unreadable,
 };
 use super::roster::Roster;
 use crate::records::Address;
@@ -33,8 +33,8 @@ const SITE: Foreign = Foreign {
     probe_within: Duration::from_secs(7),
     must_be_available: false,
 };
-/// One step of a change of mode can copy the whole zone.
-const CALL_WITHIN: Duration = Duration::from_secs(3600);
+/// One step of a change of mode can copy the whole zone, and a caller can wait an hour for a lock.
+const CALL_WITHIN: Duration = Duration::from_secs(3660);
 /// The zone of a site's principal. No zone has this name, so the principal has no rights.
 const NO_ZONE: &str = "(site)";
 
@@ -161,6 +161,7 @@ impl Roster {
         match channel {
             CONTROL => run_to_completion(self.clone().obey(from, from_json(&body)?)).await,
             RAFT => self.consensus()?.answer(&self.zone, from, body).await,
+            HOME => self.answer_as_home(body).await,
             SYNC if self.group()?.is_voting => Err(self.is_busy()),
             SYNC => {
                 let synchroniser = match self.root.node.locate(&self.zone).await? {
@@ -196,6 +197,7 @@ impl Roster {
                 self.set_problem(&*self.group()?, from, None);
                 self.take_step(from, &order).await?;
             }
+            Control::Bequeath(id, bequest) => self.accept_bequest(&id, bequest).await?,
             Control::End(id) => self.end_change(&id).await?,
         }
         Ok(Bytes::new())
@@ -267,7 +269,7 @@ impl Site {
         let incarnation = self.stated_incarnation().await?;
         let reply = match message.channel {
             HEARTBEAT => Ok(Bytes::new()),
-            FETCH => roster.hand_out(from).await,
+            FETCH => roster.hand_out(from, message.body).await,
             RESPOND => roster.take_response(from, message.body),
             RELAY => roster.relay(from, message.body).await,
             channel => roster.deliver(from, channel, message.body).await,

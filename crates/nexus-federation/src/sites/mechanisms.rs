@@ -1,12 +1,13 @@
 //! The interfaces of the three mechanisms that replicate a zone, and the link between sites that
 //! they use. No method checks permissions, and every change can be repeated after an interruption.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_api::{ConflictPage, ListConflicts, ResolveConflict, ZoneStatus};
-use nexus_fs::Session;
+use nexus_fs::{Session, TreeErasure};
 use nexus_kernel::{Result, Revision};
 
 /// The maximum size of a message between sites, and of its response.
@@ -74,11 +75,61 @@ pub trait Copies: Send + Sync + 'static {
     async fn close(&self) {}
 }
 
+/// The kinds of rules that hold at all sites of an eventual zone. Their numbers are stored and sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RuleKind {
+    /// The end or the narrowing of a key, link, user, password or agent.
+    Revocation = 0,
+    /// The definition of a hook, or its removal.
+    Hook = 1,
+    /// The quota of a directory, or its removal.
+    Quota = 2,
+    /// An erasure, or a forgotten memory.
+    Erasure = 3,
+}
+
+/// Why a site has not confirmed some rules.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unconfirmed {
+    /// It is out of reach, or is still applying them.
+    Waiting,
+    /// It runs a version that exchanges no rules.
+    Outdated,
+    /// It could not apply one of them, or not completely.
+    Failed(String),
+}
+
+/// The services of a zone that its rules concern.
+#[async_trait]
+pub trait RuleKeeper: Send + Sync + 'static {
+    /// Returns the limits of each credential by its name, or `None` for one that is known to have ended.
+    fn credentials(&self) -> Result<BTreeMap<String, Option<Bytes>>>;
+
+    /// Narrows a credential to the limits that it has at another site, or ends it. It never widens one.
+    async fn narrow(&self, name: &str, limits: Option<Bytes>) -> Result<()>;
+
+    /// Returns the definition of each hook by its name. Fails with `Unsupported` if the zone can have none.
+    async fn hooks(&self) -> Result<BTreeMap<String, Option<Bytes>>>;
+
+    /// Stores another site's hook until it is approved here, or removes it.
+    async fn receive_hook(&self, name: &str, definition: Option<Bytes>) -> Result<()>;
+
+    /// Erases what the services and the stores keep of erased files. Returns the steps that failed.
+    async fn erase_derived(&self, erasure: TreeErasure) -> Result<Vec<String>>;
+}
+
 /// The synchronisation of an open zone in eventual mode.
 #[async_trait]
 pub trait Synchroniser: Send + Sync + 'static {
     /// Provides the link when the zone begins to be served. Synchronisation resumes if it is enabled.
     fn attach(&self, link: Arc<dyn SiteLink>);
+
+    /// Provides the zone's services. It is called before [`attach`](Self::attach).
+    fn keep_rules_with(&self, keeper: Arc<dyn RuleKeeper>);
+
+    /// Sends the rules of a kind, and waits briefly for the connected sites. Returns the names of the
+    /// sites that have not confirmed them all.
+    async fn confirm(&self, kind: RuleKind) -> Result<Vec<(String, Unconfirmed)>>;
 
     /// Returns whether the zone is in eventual mode. It is called for every change.
     fn is_enabled(&self) -> bool;
@@ -96,16 +147,23 @@ pub trait Synchroniser: Send + Sync + 'static {
     /// Resolves a conflict, if the caller of `files` may change its path.
     async fn resolve(&self, files: &Session, request: ResolveConflict) -> Result<Revision>;
 
+    /// Returns a description of all changes that this site has.
+    async fn version_vector(&self) -> Result<Bytes>;
+
+    /// Waits until this site has the changes that another site's version vector describes.
+    async fn await_vector(&self, vector: Bytes) -> Result<()>;
+
     /// Reports that a site has joined or was removed.
     fn sites_changed(&self);
 
     /// Responds to a message from another site.
     async fn answer(&self, from: SiteId, message: Bytes) -> Result<Bytes>;
 
-    /// Returns how many sites have applied everything that this site had at a local revision.
+    /// Returns how many sites have applied everything that this site had at a local revision, and all
+    /// its rules. A site whose version exchanges no rules needs only the files.
     async fn progress(&self, revision: Revision) -> Result<Progress>;
 
-    /// Returns the fields `copies` and `problems` of the zone's status.
+    /// Returns the fields `copies`, `problems` and `notes` of the zone's status.
     async fn status(&self) -> Result<ZoneStatus>;
 }
 
@@ -115,6 +173,9 @@ pub trait Consensus: Send + Sync + 'static {
     /// Provides the link of a zone that has sites, in any mode. It is called when the node starts,
     /// and before any other call about a newly shared zone.
     fn attach(&self, link: Arc<dyn SiteLink>);
+
+    /// Fails if this site could put no zone in a group. It changes nothing.
+    async fn check_site(&self) -> Result<()>;
 
     /// Fails if this site could not put a local zone in a group. It changes nothing.
     async fn check(&self, zone: &str) -> Result<()>;

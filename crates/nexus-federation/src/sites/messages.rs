@@ -8,6 +8,7 @@ use nexus_kernel::{Error, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::bequest::Bequest;
 use super::group::{Member, Members};
 use crate::sites::mechanisms::SiteId;
 
@@ -19,6 +20,7 @@ pub(super) const FETCH: u32 = 3;
 pub(super) const RESPOND: u32 = 4;
 pub(super) const RELAY: u32 = 5;
 pub(super) const HEARTBEAT: u32 = 6;
+pub(super) const HOME: u32 = 7;
 
 /// A call to the leader of a zone. It concerns that zone alone.
 #[derive(Serialize, Deserialize)]
@@ -44,6 +46,15 @@ pub(crate) enum ModeCall {
     /// Returns the name under which this site joined, unless it was the first.
     JoinedAs,
     SitesChanged,
+    /// Returns whether a FUSE mount has used the zone lately.
+    HasFuseMounts,
+    /// Returns the revocations of a copy that is about to be replaced.
+    Supersede,
+    /// Returns a page of the names of the idempotency receipts.
+    Receipts {
+        after: Option<String>,
+    },
+    Accept(Bequest),
 }
 
 impl ModeCall {
@@ -83,6 +94,8 @@ pub(super) enum Control {
     Step(Order),
     /// Ends the change with this id, whether it is complete or was abandoned.
     End(String),
+    /// Goes to the coordinator of the change with this id. An earlier version cannot read it.
+    Bequeath(String, Bequest),
 }
 
 /// Tells a site to carry out one step of a change of mode.

@@ -106,6 +106,12 @@ impl Site {
                 files.sync().await?;
             }
             ModeCall::SitesChanged => self.synchroniser()?.sites_changed(),
+            ModeCall::HasFuseMounts => return Ok(encode(self.node.has_fuse_mounts())),
+            ModeCall::Supersede => return self.supersede().await.map(encode),
+            ModeCall::Receipts { after } => {
+                return self.state.zone.receipts(after).await.map(encode);
+            }
+            ModeCall::Accept(bequest) => self.store_bequest(bequest).await?,
         }
         Ok(Value::Null)
     }

@@ -2,21 +2,26 @@
 //!
 //! Every site authenticates its own callers and serves their reads. A follower forwards all other
 //! requests to the leader with a description of the caller, so no key leaves a site. Another site
-//! can therefore claim to be anybody, and nothing may lead from such a zone to another.
+//! can therefore claim to be anybody, and nothing leads from such a zone to another but the
+//! [mounts that this site has made](crate::mounts::at_sites).
 
 use std::sync::Arc;
 
-use nexus_api::Whoami;
-use nexus_dispatch::requests::{CheckReady, ExportArchive, Feed, Watch};
-use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
+use nexus_api::crossing::Rewriter;
+use nexus_api::path::join;
+use nexus_api::{ListMounts, MountZone, UnmountZone, WatchTree, Whoami};
+use nexus_dispatch::requests::{CheckReady, ExportArchive, Feed, InBucket, Watch};
+use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, Items};
 use nexus_kernel::{Error, Result};
 use nexus_services::zones::ListedZone;
+use nexus_types::objects::ListObjects;
 
 use crate::mounts::entrance::check_watch;
-use crate::mounts::feeds;
-use crate::mounts::idempotency;
 use crate::mounts::itinerary::Itinerary;
-use crate::mounts::names;
+use crate::mounts::mapping::{Mapping, Side, split_resource};
+use crate::mounts::router::object_paths;
+use crate::mounts::space::Space;
+use crate::mounts::{feeds, globs, idempotency, names};
 use crate::site::Site;
 use crate::state::Federation;
 use crate::transport::member::member_caller;
@@ -64,9 +69,10 @@ impl Federation {
             return Ok(());
         }
         Err(Error::unsupported(
-            "a zone with replicas at other sites cannot use other zones, peers or sandboxes, because \
-             those sites could then use them too; do this in another zone, or without --zone",
-        ).with("zone", &self.name))
+            "a zone with replicas at other sites cannot do this, because those sites could then \
+             reach beyond it; do this in another zone, or without --zone",
+        )
+        .with("zone", &self.name))
     }
 
     /// Refuses to run code or to contact other machines for a zone that other sites could change.
@@ -94,11 +100,112 @@ impl Federation {
             && request.get::<ExportArchive>().is_none()
             // Any site can refuse a change across zones.
             && !crate::transactions::is_from_coordinator(request)
+            && !self.is_about_mounts(request)
+    }
+
+    /// Returns whether a request manages mounts or walks through them. They differ from site to site.
+    fn is_about_mounts(&self, request: &AnyRequest) -> bool {
+        let walks = request.get::<Items<WatchTree>>().is_some()
+            || request.get::<InBucket<ListObjects>>().is_some();
+        request.get::<MountZone>().is_some()
+            || request.get::<UnmountZone>().is_some()
+            || request.get::<ListMounts>().is_some()
+            || walks && self.has_mounts()
+    }
+}
+
+/// A follower's dispatcher for its own zone, while it routes a request that also leads through a mount.
+struct ThroughLeader(Site);
+
+impl Dispatcher for ThroughLeader {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        match self.0.state.is_for_leader(&request) {
+            true => Box::pin(self.0.forward_part(caller, request)),
+            false => self.0.own.dispatch(caller, request),
+        }
     }
 }
 
 #[nexus_macros::compile_once]
 impl Site {
+    /// Forwards a request to the leader, unless it leads through a mount, which only this site can follow.
+    pub(crate) async fn serve_as_follower(
+        &self,
+        caller: &Caller,
+        mut request: AnyRequest,
+    ) -> Result<AnyAnswer> {
+        if !self.leads_through_mount(caller, &mut request).await? {
+            return self.forward_to_leader(caller, request).await;
+        }
+        let site = Self {
+            own: Arc::new(ThroughLeader(self.clone())),
+            ..self.clone()
+        };
+        site.serve_here(caller, request).await
+    }
+
+    async fn leads_through_mount(&self, caller: &Caller, request: &mut AnyRequest) -> Result<bool> {
+        if !self.state.has_mounts() || !request.policy.at_mount.crosses() {
+            return Ok(false);
+        }
+        let mut paths = Vec::from_iter(object_paths(request).into_iter().map(|it| (it, false)));
+        let (who, parts) = (&caller.context, request.parts());
+        if !caller.via.is_empty()
+            || parts
+                .resource
+                .is_some_and(|it| split_resource(it).is_some())
+        {
+            return Ok(true);
+        }
+        paths.extend(
+            parts
+                .paths
+                .into_iter()
+                .map(|(path, enters)| (path.clone(), enters)),
+        );
+        paths.extend(
+            parts
+                .globs
+                .into_iter()
+                .map(|glob| (globs::start_of(glob), true)),
+        );
+        let top = match who.principal.guest() {
+            Some(guest) => self.state.mounted_directory(guest.directory).await?,
+            None => "/".to_owned(),
+        };
+        for (path, enters) in paths {
+            let path = join(&top, path.trim_start_matches('/'));
+            if Space::locate(self, who, &path, &parts.at, enters)
+                .await?
+                .is_some()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Forwards a request that has the paths and names of this zone. The leader expects a guest's own.
+    async fn forward_part(&self, caller: &Caller, mut request: AnyRequest) -> Result<AnyAnswer> {
+        let Some(guest) = caller.context.principal.guest() else {
+            return self.forward_to_leader(caller, request).await;
+        };
+        let mapping = Arc::new(Mapping {
+            outer: self.state.mounted_directory(guest.directory).await?,
+            inner: "/".to_owned(),
+            side: Side::Exit {
+                home: guest.from.clone(),
+            },
+            _keeps: None,
+        });
+        let (rewrite, mut caller) = (request.rewrite, caller.clone());
+        mapping.inward_request(&mut caller.context, &mut request)?;
+        let answer = self.forward_to_leader(&caller, request).await;
+        let mut answer = answer.map_err(|error| mapping.error(error))?;
+        rewrite(&mut answer, &(mapping as Arc<dyn Rewriter>))?;
+        Ok(answer)
+    }
+
     pub(crate) async fn forward_to_leader(
         &self,
         caller: &Caller,

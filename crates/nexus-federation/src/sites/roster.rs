@@ -41,7 +41,7 @@ impl Site {
 
 fn cannot_vote() -> Error {
     Error::unsupported(
-        "only a node or cluster with local stores and the feature driver-raft can hold a strong \
+        "only a node with the feature driver-raft, and redb or PostgreSQL, can hold a strong \
          or async zone together with other sites; use eventual mode, or share without --replica",
     )
 }
@@ -129,6 +129,7 @@ impl Roster {
             is_witness,
             is_removed: false,
             is_first: false,
+            joined_after: 0,
         };
         let mut group = Group {
             own,
@@ -175,10 +176,9 @@ impl Roster {
     pub(super) async fn merge(&self, members: Members) -> Result<()> {
         let known = self.group()?;
         let is_known = |(id, it): (_, &Member)| {
-            known
-                .members
-                .get(id)
-                .is_some_and(|ours| ours.is_removed || !it.is_removed)
+            known.members.get(id).is_some_and(|ours| {
+                (ours.is_removed || !it.is_removed) && ours.joined_after >= it.joined_after
+            })
         };
         if members.iter().all(is_known) {
             return Ok(());

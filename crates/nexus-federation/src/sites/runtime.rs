@@ -30,6 +30,8 @@ pub(crate) struct Sites {
     /// One lock for each zone whose members or mode are being changed.
     pub turns: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
     pub is_async: AtomicBool,
+    /// Whether this copy has passed on its revocations, because it is about to be replaced.
+    pub is_superseded: AtomicBool,
     /// Read-locked by each request that changes this zone.
     pub changes: Arc<RwLock<()>>,
 }

@@ -33,15 +33,15 @@ pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> 
                 .to_owned(),
         ),
         (Consistency::Eventual, _) => Some(
-            "Revisions, locks and compare-and-set do not span sites; `nexus conflicts` lists \
+            "Revisions and compare-and-set do not span sites; `nexus conflicts` lists \
              concurrent writes."
                 .to_owned(),
         ),
     });
     if sites > 1 && mode == Consistency::Eventual {
         notes.push(
-            "Keys and their revocations do not travel. A key from when the sites shared the zone in \
-             strong or async mode works at each of them, and must be revoked at each."
+            "A new key works only at its own site. One from when the sites shared the zone in strong \
+             or async mode works at each of them, until that site hears of its revocation."
                 .to_owned(),
         );
     }
@@ -134,6 +134,9 @@ impl Roster {
                     ..CopyStatus::default()
                 });
             }
+        }
+        if status.mode == Consistency::Eventual && group.change.is_none() {
+            self.describe_home(group, status);
         }
         self.add_advice(group, status);
     }

@@ -1,6 +1,10 @@
 //! Reaches a site without an address, such as a laptop. That site fetches its messages from each
 //! site that has an address, and posts the responses. Two such sites talk through a third.
+//!
+//! Each fetch lists the messages that the site is still serving. Any other that it was given has been
+//! lost, as in a crash, and fails at once.
 
+use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -8,7 +12,7 @@ use bytes::{Buf, Bytes};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::line::is_down;
@@ -95,8 +99,14 @@ impl Roster {
 
     /// Returns the next message for a site, or nothing after a while.
     #[compile_once]
-    pub(super) async fn hand_out(&self, site: SiteId) -> Result<Bytes> {
+    pub(super) async fn hand_out(&self, site: SiteId, fetch: Bytes) -> Result<Bytes> {
         let contact = self.root.state.sites.contact(&*self.group()?, site);
+        // An earlier version sends no list.
+        if !fetch.is_empty() {
+            let served: Vec<u64> = from_json(&fetch)?;
+            let is_alive = |it: &Parcel| it.frame.is_some() || served.contains(&it.ticket);
+            contact.parcels.lock().retain(is_alive);
+        }
         contact.fetches.fetch_add(1, Ordering::Relaxed);
         loop {
             let arrival = contact.has_parcels.notified();
@@ -142,15 +152,21 @@ impl Roster {
     /// Fetches and serves this site's messages from another site, until the future is dropped.
     #[compile_once]
     pub(super) async fn keep_fetching(&self, site: SiteId) {
-        let mut serving = JoinSet::new();
+        let (mut serving, mut tasks) = (JoinSet::new(), HashMap::<u64, AbortHandle>::new());
         loop {
             while serving.try_join_next().is_some() {}
             if serving.len() >= PARCELS_MAX {
                 serving.join_next().await;
             }
-            match self.dial(site, FETCH, Bytes::new()).await {
-                Ok(message) if message.is_empty() => {}
-                Ok(message) => drop(serving.spawn(self.clone().serve_fetched(site, message))),
+            tasks.retain(|_, task| !task.is_finished());
+            let tickets: Vec<u64> = tasks.keys().copied().collect();
+            match self.dial(site, FETCH, to_json(&tickets)).await {
+                Ok(message) => {
+                    if let Ok(([ticket], _)) = unframe::<1>(message.clone()) {
+                        let task = serving.spawn(self.clone().serve_fetched(site, message));
+                        tasks.insert(ticket, task);
+                    }
+                }
                 Err(_) => sleep(Duration::from_secs(1)).await,
             }
         }

@@ -13,11 +13,13 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::mounts::at_sites::MountPointCall;
 use crate::mounts::managing::Delegated;
 use crate::mounts::names;
 use crate::mounts::rules::Inherited;
 use crate::records::Reference;
 use crate::site::{Located, Site, no_such_zone};
+use crate::sites::homes::HomeCall;
 use crate::sites::mechanisms::SiteId;
 use crate::sites::messages::{ModeCall, Payload, RosterCall};
 use crate::transactions::TransactionCall;
@@ -52,6 +54,7 @@ pub(crate) enum Call {
         reference: String,
     },
     SetRole(RoleChange),
+    MountPoint(Box<MountPointCall>),
     /// Removes the roles of the users of a destroyed zone.
     ForgetGuests {
         home: String,
@@ -97,6 +100,8 @@ pub(crate) enum Call {
     Quota(String, QuotaCall),
     Sql(String, SqlCall),
     Hook(Box<HookMessage>),
+    /// Concerns the approved automation of the named zone.
+    Automation(String, Value),
     /// Wakes the automation that follows the named zone.
     Wake(String),
     /// Returns the `SplitRecord` of the subzone that these mount points lead to.
@@ -110,6 +115,7 @@ pub(crate) enum Call {
     Move(MoveCall),
     Departure(Box<DepartureCall>),
     Mode(ModeCall),
+    Home(HomeCall),
     Restore(RestoreCall),
     /// Delivers a message from another site to the zone's synchroniser.
     Synchronise {
@@ -184,18 +190,27 @@ impl Call {
         }
     }
 
+    /// Returns whether the call concerns the zones of one site, which serves it even as a follower.
+    fn is_for_own_site(&self) -> bool {
+        match self {
+            Self::Manage(delegated) => delegated.is_for_own_site(),
+            // A guest gets its name at its own site, which then forwards the request.
+            call => matches!(call, Self::Guest(_) | Self::MountedZones { .. }),
+        }
+    }
+
     fn is_repeatable(&self) -> bool {
         use RootCall::{CreateZone, DestroyZone, Lock, SkipRevisions};
         match self {
-            Self::Manage(_) | Self::Guest(_) => !self.is_change(),
+            Self::Manage(_) | Self::Guest(_) | Self::Home(_) => !self.is_change(),
             Self::Synchronise { .. } | Self::Root(RootCall::Roster(_, RosterCall::Send { .. })) => {
                 false
             }
             Self::Root(
                 CreateZone { .. } | DestroyZone { .. } | SkipRevisions { .. } | Lock { .. },
             ) => false,
-            Self::Fork(_) => false,
-            _ => true,
+            Self::Fork(_) | Self::MountPoint(_) => false,
+            call => !matches!(call, Self::Automation(..)),
         }
     }
 
@@ -205,6 +220,7 @@ impl Call {
             Self::Manage(delegated) => delegated.is_change(),
             Self::Guest(call) => call.is_change(),
             Self::Erase(_, call) => matches!(&**call, EraseCall::Erase(part) if !part.dry_run),
+            Self::Home(call) => call.is_change(),
             Self::Mode(call) => matches!(call, ModeCall::Set(_)),
             Self::Synchronise { .. } | Self::Root(RootCall::Roster(_, RosterCall::Send { .. })) => {
                 true
@@ -216,8 +232,10 @@ impl Call {
             Self::Attach { .. }
             | Self::Release { .. }
             | Self::SetRole(_)
+            | Self::MountPoint(_)
             | Self::Fork(_)
             | Self::Transaction(_)
+            | Self::Automation(..)
             | Self::CloseHistory { .. }
             | Self::Reconcile { .. } => true,
             Self::FindDirectory { .. }
@@ -293,10 +311,12 @@ impl Site {
     ///
     /// # Errors
     ///
-    /// The errors of `answer`, and `Unsupported` for a call that concerns the root zone.
+    /// The errors of `answer`, and `Unsupported` for a call that concerns this site's other zones.
     pub async fn answer_other_site(self, message: Bytes) -> Result<Bytes> {
-        let call = serde_json::from_slice(&message).map_err(|_| unreadable())?;
-        if matches!(call, Call::Root(_)) {
+        let call: Call = serde_json::from_slice(&message).map_err(|_| unreadable())?;
+        // An earlier version asks the leader for the mounted zones.
+        let is_refused = call.is_for_own_site() && !matches!(call, Call::MountedZones { .. });
+        if is_refused || matches!(call, Call::Root(_)) {
             self.state.check_not_shared()?;
         }
         Ok(self.run(call).await?.to_string().into())
@@ -327,7 +347,9 @@ impl Site {
     fn deliver<'a>(&'a self, zone: &'a str, call: Call) -> BoxFuture<'a, Result<Option<Value>>> {
         Box::pin(async move {
             let is_own_status = matches!(&call, Call::Root(RootCall::Roster(of, RosterCall::Status)) if *of == self.state.name);
-            if zone != self.state.name && !is_own_status {
+            // A guest has passed a mount of this site.
+            let is_allowed = is_own_status || self.may_call_out || matches!(call, Call::Guest(_));
+            if zone != self.state.name && !is_allowed {
                 self.state.check_not_shared()?;
             }
             let is_change = call.is_change();
@@ -349,7 +371,7 @@ impl Site {
     }
 
     /// Executes a call from another zone of this node, at the leader if this site only follows.
-    async fn run_for_this_site(self, mut call: Call) -> Result<Option<Value>> {
+    pub(crate) async fn run_for_this_site(self, mut call: Call) -> Result<Option<Value>> {
         if let (Call::SetRole(change), Some(site)) = (&mut call, &self.state.joined_as) {
             change.subject = names::of_actor(&change.subject, |id| names::id_at_site(site, id));
         }
@@ -365,8 +387,7 @@ impl Site {
         if matches!(call, Call::PrepareDestroy) && self.state.is_shared() {
             return Ok(Some(Value::Array(Vec::new())));
         }
-        // A guest gets its name at its own site, which then forwards the request.
-        match self.state.follows() && !matches!(call, Call::Guest(_)) {
+        match self.state.follows() && !call.is_for_own_site() {
             true => self.send_call(&self.state.name, call).await,
             false => self.run(call).await.map(Some),
         }
@@ -404,6 +425,13 @@ impl Site {
     }
 
     fn run(self, call: Call) -> Replying<'static> {
+        // A wait for a lock or a task must end when its caller has gone.
+        if matches!(&call, Call::Home(call) if call.is_change()) {
+            return Box::pin(async move {
+                self.node.confirm_leadership().await?;
+                self.execute(call).await
+            });
+        }
         Box::pin(run_to_completion(async move {
             // Replies come from memory, which is out of date on a node that has lost the zone.
             if call.is_fenced_by_commit() {
@@ -440,9 +468,11 @@ impl Site {
             Call::Quota(reference, call) => self.answer_quota_call(reference, call).boxed(),
             Call::Sql(reference, call) => self.answer_sql_call(reference, call).boxed(),
             Call::Wake(zone) => reply(ok(self.node.wake_automation(zone))),
+            Call::Automation(zone, body) => self.answer_automation(zone, body).boxed(),
             Call::Hook(message) => self.answer_hook_message(*message).boxed(),
             Call::SubzoneSplit { via } => reply(self.subzone_split(via)),
             Call::SetRole(change) => reply(self.change_role(change)),
+            Call::MountPoint(call) => self.answer_mount_point_call(*call).boxed(),
             Call::MountedZones { also_in_roots } => reply(ok(state.mounted_zones(also_in_roots))),
             Call::Needs { reference } => reply(async move { self.needs(&reference).await }),
             Call::SplitOf { reference } => {
@@ -465,6 +495,7 @@ impl Site {
             Call::Erase(who, call) => self.execute_erase_call(who, *call).boxed(),
             Call::Restore(call) => self.answer_restore_call(call).boxed(),
             Call::Mode(call) => self.answer_mode_call(call).boxed(),
+            Call::Home(call) => self.execute_home_call(call).boxed(),
             Call::Synchronise { from, body } => reply(self.synchronise(from, body)),
             Call::Root(call) => self.execute_in_root(call).boxed(),
         }

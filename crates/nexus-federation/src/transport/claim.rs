@@ -11,6 +11,7 @@ use nexus_service_api::{Context, Delegation, Guest, Principal, Revocation, join_
 use nexus_services::sharing::Shares;
 use serde::{Deserialize, Serialize};
 
+use crate::mounts::at_sites::site_of;
 use crate::mounts::mapping::rebase;
 use crate::mounts::router::merging::is_closed;
 use crate::mounts::rules::Version;
@@ -69,15 +70,15 @@ impl Actor {
         }
     }
 
-    /// Returns the principal that this actor of `home` is in `zone`.
-    fn abroad(&self, home: &str, zone: &str, rights: Rights) -> Principal {
+    /// Returns the principal that this actor is in `zone`, where `name` gives it its id.
+    fn abroad(&self, name: impl Fn(&String) -> String, zone: &str, rights: Rights) -> Principal {
         Principal {
             kind: if self.is_agent {
                 PrincipalKind::Agent
             } else {
                 PrincipalKind::User
             },
-            id: names::abroad(home, &self.id),
+            id: name(&self.id),
             key_id: None,
             zone: zone.to_owned(),
             rights,
@@ -246,24 +247,24 @@ impl Claim {
         reference: &Reference,
         context: &mut Context,
     ) -> Result<()> {
-        if self.depth > MOUNT_DEPTH_MAX {
-            return Err(Error::limit(
-                "too many mounts on the path; the mounts probably form a loop",
-            )
-            .with("mounts_max", MOUNT_DEPTH_MAX)
-            .with("loop", true));
-        }
+        check_depth(self.depth)?;
         let home = reference.holder.as_deref().ok_or_else(mount_ended)?;
         let site = zone.joined_as.as_deref().filter(|_| !names::is_peer(home));
         let at_site = site.map(|site| names::home_at_site(site, home));
         let home = at_site.as_deref().unwrap_or(home);
-        let abroad = |id: &String| names::abroad(home, id);
+        // Any site of a shared zone can forge its users and groups, so all stay under that zone's name.
+        let is_from_sites = site_of(&reference.id).is_some();
+        let abroad = |id: &String| match is_from_sites {
+            true => guest::qualify(home, id),
+            false => names::abroad(home, id),
+        };
         let rights = if self.key_may_write {
             Rights::ReadWrite
         } else {
             Rights::ReadOnly
         };
-        let is_trusted = matches!(reference.kind, ReferenceKind::Local) && !zone.is_shared();
+        let is_trusted =
+            matches!(reference.kind, ReferenceKind::Local) && !zone.is_shared() && !is_from_sites;
         if let Some(version) = self.rules.filter(|_| is_trusted) {
             zone.inheritance.check(version).await?;
         }
@@ -273,7 +274,7 @@ impl Claim {
             rights
         };
         let own = self.delegation.as_ref().map_or(held, |_| rights);
-        let mut principal = self.actor.abroad(home, &zone.name, own);
+        let mut principal = self.actor.abroad(abroad, &zone.name, own);
         // Idempotency keys and open files are counted by key, and two zones may use the same id.
         principal.key_id = Some([&reference.id, ":", &self.key].concat());
         principal.expires = context.principal.expires;
@@ -290,7 +291,7 @@ impl Claim {
             directory: reference.directory,
             groups: self.groups.iter().map(abroad).collect(),
             delegation: self.delegation.map(|(from, agents)| Delegation {
-                from: from.abroad(home, &zone.name, held),
+                from: from.abroad(abroad, &zone.name, held),
                 agents: agents.iter().map(abroad).collect(),
             }),
             read_only: self.is_read_only_mount || reference.read_only,
@@ -300,7 +301,7 @@ impl Claim {
         };
         let (user, is_subzone) = (
             self.home.user.as_ref().map(abroad),
-            self.rules.is_some() && !self.is_at_border && !names::is_peer(home),
+            self.rules.is_some() && !self.is_at_border && !names::is_peer(home) && !is_from_sites,
         );
         let border = (!is_subzone).then_some(reference.directory);
         let housed = zone.with_home(
@@ -309,17 +310,28 @@ impl Claim {
             border,
         );
         context.principal = Arc::new(housed.await?);
-        context.on_behalf_of = self.on_behalf_of.map(|it| actor_abroad(home, &it).into());
+        context.on_behalf_of = self.on_behalf_of.map(|it| actor_abroad(abroad, &it).into());
         Ok(())
     }
 }
 
-fn actor_abroad(home: &str, actor: &str) -> String {
+fn check_depth(depth: usize) -> Result<()> {
+    if depth <= MOUNT_DEPTH_MAX {
+        return Ok(());
+    }
+    Err(
+        Error::limit("too many mounts on the path; the mounts probably form a loop")
+            .with("mounts_max", MOUNT_DEPTH_MAX)
+            .with("loop", true),
+    )
+}
+
+fn actor_abroad(name: impl Fn(&String) -> String, actor: &str) -> String {
     let (kind, id) = actor
         .split_once(':')
         .filter(|(kind, _)| *kind == "agent")
         .unwrap_or(("user", actor.trim_start_matches("user:")));
-    format!("{kind}:{}", names::abroad(home, id))
+    format!("{kind}:{}", name(&id.to_owned()))
 }
 
 /// Describes the home of a caller that passes a mount point. A subzone gets its path in the tree.

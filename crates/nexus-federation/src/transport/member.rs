@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use async_stream::try_stream;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use futures::stream::BoxStream;
 use nexus_api::{BatchChanged, Changed, LineageEntry, LogPage, ReadLog, Record, Right, Version};
 use nexus_dispatch::requests::{Finding, Inspect, ListVersionSources, RemoveDirectory, Watch};
@@ -26,13 +27,15 @@ use crate::transport::sent::{Proto, SentContext, SentPrincipal, from_base64, to_
 
 use key_watch::KeyWatch;
 
-mod key_watch;
+pub(crate) mod key_watch;
 mod knowledge;
 
 /// The header in which a member of the cluster states who is acting. A server must accept it only on
 /// the authenticated channel between members.
 pub const MEMBER_CALLER_HEADER: &str = "x-nexus-member-caller";
 const HEADER_BYTES_MAX: usize = 256 << 10;
+/// A longer description of a request with an idempotency key is not forwarded.
+const REQUEST_BYTES_MAX: usize = 8 << 10;
 
 #[derive(Serialize, Deserialize)]
 enum MemberCaller {
@@ -235,6 +238,13 @@ impl Site {
             .node
             .client(zone)?
             .with_header(MEMBER_CALLER_HEADER, header)?;
+        let client = match &caller.idempotency {
+            Some(change) if self.state.is_shared() && change.request.len() <= REQUEST_BYTES_MAX => {
+                let request = BASE64_URL_SAFE_NO_PAD.encode(&change.request);
+                client.with_header(nexus_dispatch::ORIGINAL_REQUEST_HEADER, &request)?
+            }
+            _ => client,
+        };
         let remote = Remote::new(Arc::clone(&self.state.clock), move |_| Ok(client.clone()));
         let key = KeyWatch::new(&caller.context, &self.state.clock);
         key.guard_request(&mut request);

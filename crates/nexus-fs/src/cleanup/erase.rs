@@ -27,9 +27,11 @@ use crate::types::{At, FileKind, Ino, RemoveOptions};
 use crate::view::View;
 use crate::{keys, path};
 
+mod across_sites;
 mod across_zones;
 mod copies;
 mod finding;
+mod marks;
 mod notices;
 mod permission;
 mod scrub;
@@ -83,6 +85,7 @@ impl Session {
             if directories.is_none() {
                 self.caller.administer().await?;
             }
+            let lock = self.lock_out_other_sites().await?;
             for attempt in 0..ATTEMPTS_MAX {
                 // Bypass the cache, because a stale state would decrement its content's reference
                 // count twice.
@@ -98,6 +101,13 @@ impl Session {
                     }
                     erasure => erasure?,
                 };
+                if lock.is_some() {
+                    let notice = across_sites::Notice {
+                        inodes: erasure.inodes.iter().copied().collect(),
+                        ..across_sites::Notice::default()
+                    };
+                    tx.also(notice.write());
+                }
                 if let Some(committed) = tx.commit(Durability::Sync).await? {
                     if let Err(error) = self.drop_contents(&erasure.stored).await {
                         tracing::warn!(%error, "could not delete erased contents; they stay in the store until \

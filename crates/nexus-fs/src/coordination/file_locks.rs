@@ -45,6 +45,21 @@ impl Session {
             number: self.zone.file_locks.join(),
         }
     }
+
+    /// Takes an exclusive `fcntl` lock on a whole file, unless a program holds one on any part of it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lock_out(&self, ino: Ino) -> Option<Locker> {
+        let (locker, locks) = (self.locker(), &self.zone.file_locks);
+        let whole = FileLock {
+            kind: FileLockKind::Fcntl,
+            owner: 0,
+            range: 0..u64::MAX,
+            exclusive: true,
+            process: 0,
+        };
+        locks.take(locker.number, ino, &whole).ok().map(|_| locker)
+    }
 }
 
 #[compile_once]

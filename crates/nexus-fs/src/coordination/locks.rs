@@ -2,10 +2,10 @@
 //!
 //! A lock is either on an inode, so that it follows renames, or on a name that has no meaning to
 //! the filesystem. Each grant is a lease that expires after its time to live (Gray and Cheriton,
-//! "Leases", 1989). A lease's token is the revision of the commit that granted it, so the tokens of
-//! one lock increase. A change that carries a token as its [fence](nexus_service_api::Fence)
-//! commits only while that lease is held. The guard that enforces this is part of the change's own
-//! transaction.
+//! "Leases", 1989). A lease's token is the revision of the commit that granted it, after the zone's
+//! [term](terms), so the tokens of one lock increase. A change that carries a token as its
+//! [fence](nexus_service_api::Fence) commits only while that lease is held. The guard that
+//! enforces this is part of the change's own transaction.
 //!
 //! Locks are advisory: a change without a fence ignores them.
 //!
@@ -38,6 +38,7 @@ pub(crate) mod memory;
 mod resource;
 mod rows;
 mod sweep;
+mod terms;
 mod waiting;
 
 pub(crate) use fence::{fence_guards, is_lost_lease_error};
@@ -99,7 +100,7 @@ fn lease_of(target: &Target, row: &Row) -> Lease {
     Lease {
         resource: target.name.clone(),
         path: target.path.clone(),
-        token: row.stamp,
+        token: row.token(),
         mode: row.mode,
         holder: record.holder,
         on_behalf_of: record.on_behalf_of,
@@ -153,7 +154,7 @@ impl LockCommit {
             path: target.shown().to_owned(),
             ino: target.ino().map_or(0, |ino| ino.0),
             lease: Some(EndedLeaseRecord {
-                token: row.stamp,
+                token: row.token(),
                 holder: row.record.holder.clone(),
             }),
             ..ChangeRecord::default()

@@ -11,6 +11,7 @@ mod listing;
 pub(crate) mod memory;
 mod purging;
 mod repairing;
+mod retiring;
 mod rows;
 mod schedule;
 mod submitting;

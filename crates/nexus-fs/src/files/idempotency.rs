@@ -4,11 +4,27 @@ use std::sync::Arc;
 
 use nexus_kernel::{Durability, Result, Revision};
 use nexus_tree::Compiled;
-use nexus_tree::receipts::Receipt;
+use nexus_tree::receipts::{self, Receipt};
 
 use crate::session::Session;
 use crate::steps::Step;
 use crate::types::{At, Changed};
+use crate::zone::Zone;
+
+/// These carry the idempotency receipts of one copy of a zone over to the copy that replaces it.
+#[doc(hidden)]
+#[nexus_macros::compile_once]
+impl Zone {
+    /// Returns a page of the names of the receipts. It is empty only at the end.
+    pub async fn receipts(&self, after: Option<String>) -> Result<Vec<String>> {
+        receipts::names(&self.synchronised_tree(), after).await
+    }
+
+    /// Stores such a page. A retry of those requests then fails, and says that it has been applied.
+    pub async fn adopt_receipts(&self, names: Vec<String>) -> Result<()> {
+        receipts::adopt(&self.synchronised_tree(), names).await
+    }
+}
 
 impl Session {
     /// Returns a `Session` for the same caller that makes one change idempotent: a change of

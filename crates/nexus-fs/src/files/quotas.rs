@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::StreamExt;
-use nexus_api::{CheckSpace, Quota, QuotaUse, SetQuota};
+use nexus_api::{CheckSpace, Quota, QuotaUse, SetQuota, ask};
 use nexus_kernel::{ByteStream, Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::helpers::{is_permitted, none_if};
@@ -115,14 +116,40 @@ impl Session {
             )
             .with("path", &place.path));
         }
-        // The row and the meter must agree even if the caller goes away.
-        let (session, change) = (self.clone(), request.clone());
+        self.change_limits_fully(dir, request.clone()).await?;
+        Ok(self.quotas_along(&place.path, &place.chain).await)
+    }
+
+    /// The row and the meter must agree even if the caller goes away.
+    async fn change_limits_fully(&self, dir: u64, change: SetQuota) -> Result<()> {
+        let session = self.clone();
         let changing = tokio::spawn(async move { session.change_limits(dir, &change).await });
         changing.await.map_err(|why| {
             let error = Error::unavailable("setting the quota was interrupted; set it again");
             error.because(why).outcome_unknown()
-        })??;
-        Ok(self.quotas_along(&place.path, &place.chain).await)
+        })?
+    }
+
+    /// Returns the encoded quotas, each named by the inode number of its directory.
+    #[doc(hidden)]
+    pub async fn stored_quotas(&self) -> Result<Vec<Setting>> {
+        self.caller.administer().await?;
+        stored_service_rows(&*self.zone.metastore, SERVICE).await
+    }
+
+    /// Gives a directory a [stored quota](Self::stored_quotas) of another site, or removes its quota.
+    #[doc(hidden)]
+    pub async fn adopt_quota(&self, dir: u64, quota: Option<Bytes>) -> Result<()> {
+        self.caller.administer().await?;
+        let limits = quota.map_or(Ok(Limits::default()), |it| serde_json::from_slice(&it));
+        let limits: Limits = limits.map_err(|_| unreadable("quota"))?;
+        let storage = limits.storage.filter(|_| dir == Ino::ROOT.0);
+        let change = ask!(SetQuota {
+            files: limits.files.or(Some(0)),
+            bytes: limits.bytes.or(Some(0)),
+            storage: storage.or(Some(0)),
+        });
+        self.change_limits_fully(dir, change).await
     }
 
     /// Gives the directories that a split has copied into the zone of `target` their quotas.

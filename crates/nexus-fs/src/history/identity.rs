@@ -19,6 +19,7 @@ use crate::session::Session;
 use crate::view::View;
 use crate::{keys, path};
 
+mod backups;
 mod evidence;
 mod following;
 mod names;
@@ -28,14 +29,16 @@ mod states;
 mod transfers;
 mod units;
 
+pub use backups::{is_backup, is_rotated};
 pub(crate) use rule::{Likeness, Verdict};
 pub(crate) use saves::Role;
-pub(crate) use units::{
-    Directories, GIT_INDEX, GIT_OBJECTS, PAGE_BYTES_MIN, has_same_entries, is_database, is_object,
+pub(crate) use units::{Directories, has_same_entries, is_database, is_object};
+pub use units::{
+    GIT_HEAD, GIT_INDEX, GIT_LAYOUT, GIT_OBJECTS, INDEX_BYTES_MAX, PAGE_BYTES_MIN, staged,
 };
 
 /// The longest pause between two steps of one save, in nanoseconds.
-const PAUSE_MAX: u64 = 10_000_000_000;
+pub const PAUSE_MAX: u64 = 10_000_000_000;
 /// The longest time that a program takes to write to a file that it has emptied, as in `make > log`.
 const REFILL_MAX: u64 = 3_600_000_000_000;
 /// The number of steps that are cached.

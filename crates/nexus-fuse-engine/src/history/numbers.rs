@@ -3,7 +3,7 @@
 //! | bits | meaning |
 //! | --- | --- |
 //! | 63 | set if the inode is not part of the current state |
-//! | 40 to 62 | the number of the state and part; 0 for `.nexus`, `.nexus/at` and `/__sys__` |
+//! | 40 to 62 | the number of the state and part; 0 for the other virtual entries |
 //! | 0 to 39 | the low 40 bits of the inode's number in that state |
 //!
 //! Inodes in a fork also use the bits above the low 40. Those bits identify a *part* of the state,
@@ -17,6 +17,8 @@ const INO_MAX: u64 = (1 << INO_BITS) - 1;
 /// The low bits of the first inode number in `/__sys__`. `.nexus` and `.nexus/at` use the numbers
 /// below it.
 const FIRST_SYSTEM: u64 = 3;
+/// The low bits of the first inode number in `.nexus/conflicts`.
+const FIRST_CONFLICT: u64 = 1 << 20;
 /// The largest state number.
 pub(crate) const STATE_MAX: u32 = (1 << (63 - INO_BITS)) - 1;
 
@@ -30,6 +32,8 @@ pub(super) enum Node {
     /// `/__sys__` or an entry below it, identified by its index among the paths that were looked
     /// up.
     System(usize),
+    /// `.nexus/conflicts`, an entry below it or the link to it, identified in the same way.
+    Conflict(usize),
 }
 
 /// Identifies one part of a past state. Ranges from 1 to [`STATE_MAX`].
@@ -53,7 +57,8 @@ impl Node {
         match state {
             0 if ino == Ino::ROOT => Self::VirtualDir(VirtualDir::Top),
             0 if ino.0 < FIRST_SYSTEM => Self::VirtualDir(VirtualDir::Points),
-            0 => Self::System((ino.0 - FIRST_SYSTEM) as usize),
+            0 if ino.0 < FIRST_CONFLICT => Self::System((ino.0 - FIRST_SYSTEM) as usize),
+            0 => Self::Conflict((ino.0 - FIRST_CONFLICT) as usize),
             state => Self::Past(state, ino),
         }
     }
@@ -86,6 +91,11 @@ pub(super) fn ino_of(state: StateNumber, ino: Ino) -> Ino {
 /// Returns the inode number that the kernel sees for a [`Node::System`].
 pub(super) const fn system_ino(index: usize) -> Ino {
     Ino(PAST | (FIRST_SYSTEM + index as u64))
+}
+
+/// Returns the inode number that the kernel sees for a [`Node::Conflict`].
+pub(super) const fn conflict_ino(index: usize) -> Ino {
+    Ino(PAST | (FIRST_CONFLICT + index as u64))
 }
 
 #[cfg(test)]

@@ -130,7 +130,10 @@ impl WithZones {
     }
 
     /// Returns the path of a name, and those of the mount points above it.
-    async fn path_of(&self, (mut directory, name): Name<'_>) -> Result<(String, HashSet<String>)> {
+    pub(crate) async fn path_of(
+        &self,
+        (mut directory, name): Name<'_>,
+    ) -> Result<(String, HashSet<String>)> {
         let mut above = Vec::new();
         while directory != Ino::ROOT {
             // A peer must not be able to lead the search round in a circle.

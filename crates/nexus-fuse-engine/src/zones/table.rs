@@ -7,6 +7,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -22,9 +23,12 @@ use crate::coherence::{Coherence, Invalidator};
 use crate::history::numbers::{STATE_MAX, in_part, part_of};
 use crate::volume::{MountedVolume, Name, Volume};
 
+mod places;
 mod renames;
 mod splits;
 
+use places::Places;
+pub(crate) use places::{Evidence, Place};
 pub(super) use renames::InTransit;
 use splits::{Following, SplitOff, on_split};
 
@@ -45,6 +49,7 @@ pub(crate) struct Table {
     notifier: SetOnce<Notifier>,
     home_news: Arc<Invalidator>,
     following: Following,
+    places: Places,
     /// The kernel's numbers for the inodes that a rename is taking to another zone.
     in_transit: watch::Sender<HashSet<Ino>>,
     uses: AtomicU64,
@@ -161,9 +166,10 @@ impl Numbers {
 }
 
 fn news_of(table: &Weak<Table>, zone: ZoneId) -> Arc<Invalidator> {
+    let place = Place::new(Weak::clone(table), zone);
     let (on_split, table) = (on_split(table, zone), Weak::clone(table));
     let renumber = move |inner: Ino| table.upgrade()?.numbers.read().known(zone, inner);
-    Arc::new(Invalidator::new(Box::new(renumber), on_split))
+    Arc::new(Invalidator::new(Box::new(renumber), on_split, place))
 }
 
 impl Table {
@@ -176,6 +182,7 @@ impl Table {
             notifier: SetOnce::new(),
             home_news: news_of(this, None),
             following: Following::default(),
+            places: Places::default(),
             in_transit: watch::Sender::new(HashSet::new()),
             uses: AtomicU64::new(0),
             this: Weak::clone(this),
@@ -183,7 +190,8 @@ impl Table {
     }
 
     /// Sets the channel to the kernel, once the zone is mounted.
-    pub(crate) fn notify_through(&self, notifier: Notifier) {
+    pub(crate) fn notify_through(&self, notifier: Notifier, directory: &Path) {
+        self.places.set_directory(directory);
         // A mount is started only once, so the cell is empty.
         let _ = self.notifier.set(notifier);
     }

@@ -54,7 +54,9 @@ impl Source for NodeSource<'_> {
             ..SourceZone::root()
         }];
         for zone in self.zones.listed().await? {
-            let is_in_bucket = self.is_destination(zone.bucket.as_deref());
+            // Such a zone's garbage collection may run at another site, and ignores these backups.
+            let ignores_backups = zone.is_shared() || zone.is_confined;
+            let is_in_bucket = !ignores_backups && self.is_destination(zone.bucket.as_deref());
             let is_witness = zone.voter == Some(nexus_services::zones::Voter::Witness);
             if !zone.destroyed && !zone.unfinished && !is_witness {
                 all.push(SourceZone {

@@ -56,7 +56,10 @@ pub(crate) async fn mount(
     let server =
         served.map(|(app, services)| Arc::new(InProcess::new(app, services, context.clone())));
     if let Some(server) = &server {
-        volume = volume.entering_with(enter_zone(Arc::downgrade(server), &context)?);
+        let client = connect(Arc::downgrade(server))?;
+        volume = volume
+            .with_conflicts(nexus_remote::conflicts_of(client.clone()))
+            .entering_with(enter_zone(client, &context));
     }
     let volume = Arc::new(volume);
     let system = Arc::new(zones.system_files().beside(zones.zone().clone(), context));
@@ -79,23 +82,26 @@ pub(crate) async fn mount(
     })
 }
 
-/// Enters mounted zones as a client of this process, so that their rules apply as to any other mount.
-fn enter_zone(server: Weak<InProcess>, context: &Context) -> Result<EnterZone> {
-    let options = nexus_remote::Options {
-        patience: PATIENCE,
-        durability: Durability::Relaxed,
-        clock: Arc::new(SystemClock),
-        request_id: context.request_id.as_deref().unwrap_or_default().to_owned(),
-    };
+fn connect(server: Weak<InProcess>) -> Result<Client> {
     // After the unmount, a connection ends at once, so that no background task keeps a zone open.
     let connect = move || {
         server
             .upgrade()
             .map_or_else(|| duplex(1).0, |it| it.connect())
     };
-    let client = Client::in_process(&nexus_client::Options::default(), connect)?;
-    Ok(Arc::new(move |point| {
+    Client::in_process(&nexus_client::Options::default(), connect)
+}
+
+/// Enters mounted zones as a client of this process, so that their rules apply as to any other mount.
+fn enter_zone(client: Client, context: &Context) -> EnterZone {
+    let options = nexus_remote::Options {
+        patience: PATIENCE,
+        durability: Durability::Relaxed,
+        clock: Arc::new(SystemClock),
+        request_id: context.request_id.as_deref().unwrap_or_default().to_owned(),
+    };
+    Arc::new(move |point| {
         let (client, options) = (client.clone(), options.clone());
         Box::pin(async move { RemoteVolume::start_mounted(&client, options, point).await })
-    }))
+    })
 }

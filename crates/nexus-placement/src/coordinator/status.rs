@@ -131,6 +131,16 @@ impl Coordinator {
             || at.is_placed() && replicas.filter(|it| !is_gone(it)).count() <= at.replicas.len() / 2
     }
 
+    /// Returns whether a node has left the cluster, is leaving it, or has been away for so long that
+    /// its replicas are replaced.
+    #[must_use]
+    pub fn is_gone(&self, node: NodeId) -> bool {
+        let nodes = self.node_states();
+        let is_gone = |it: &Node| it.is_lost || it.member.is_leaving;
+        // A node on a database may not have read the list of nodes yet.
+        !nodes.is_empty() && nodes.get(&node).is_none_or(is_gone)
+    }
+
     fn describe_node(&self, node: &Node, zones: &[Zone<'_>]) -> NodePlacement {
         let (id, contacts) = (node.member.id, self.contacts.borrow());
         let report = contacts.get(&id).and_then(|it| it.report.as_ref());
@@ -221,6 +231,18 @@ impl Coordinator {
                 all.push(format!(
                     "the zone {} could not be moved: {error}",
                     name_of(id)
+                ));
+            }
+        }
+        for zone in zones.iter().map(|it| &it.entry.zone) {
+            if zone
+                .holder
+                .is_some_and(|it| it.is_replaced && !it.is_returning)
+            {
+                all.push(format!(
+                    "the leader of the root zone is replacing this site's replica of the zone {0}; \
+                     see `nexus zones status {0}`",
+                    zone.name
                 ));
             }
         }

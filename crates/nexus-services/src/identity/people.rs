@@ -3,16 +3,21 @@
 use std::sync::Arc;
 
 use nexus_kernel::{Error, Result, Timestamp};
-use nexus_service_api::{IdentityProvider, Principal, PrincipalKind};
+use nexus_service_api::{IdentityProvider, Principal, PrincipalKind, Rights};
 use serde::{Deserialize, Serialize};
 
 use super::roster::{Account, Roster};
+use super::secret::Secret;
 use super::sessions::is_session;
 use super::{KeyParts, Keys};
 
 /// Returns the identifier that replaces the key id for a user who authenticated without a key.
 pub(super) fn account_id(zone: &str, name: &str) -> String {
     format!("account:{zone}:{name}")
+}
+
+fn fingerprint(hash: blake3::Hash) -> String {
+    hash.to_hex()[..32].to_owned()
 }
 
 /// The users of a zone, with their agents and logins. Cheap to clone.
@@ -101,6 +106,36 @@ impl People {
                     .filter(|_| account.deletions == *deletions)
             }
         }
+    }
+
+    /// Returns what identifies the caller's key. Unlike its id, this depends on its secret, so that
+    /// nobody who can write the key's row can give it to another key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fingerprint(&self, who: &Principal) -> Option<String> {
+        let table = self.keys.store.table.load();
+        let key = table.get(who.key_id.as_deref()?)?;
+        // A login or an OAuth token acts under the id of a key, without that key's secret.
+        let has_shown_secret =
+            key.revocation.is_clone_of(&who.revocation) && key.record.grant.is_none();
+        has_shown_secret.then(|| fingerprint(key.record.hash))
+    }
+
+    /// Returns the [fingerprint](Self::fingerprint) of the key with this secret.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fingerprint_of(secret: &str) -> Option<String> {
+        Secret::parse(secret).map(|it| fingerprint(it.hash()))
+    }
+
+    /// Returns the [fingerprints](Self::fingerprint) of the zone's admin keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn admin_fingerprints(&self) -> Vec<String> {
+        let table = self.keys.store.table.load();
+        let keys = table.values().map(|key| &key.record);
+        let admins = keys.filter(|key| key.info.rights == Rights::Admin);
+        admins.map(|key| fingerprint(key.hash)).collect()
     }
 
     /// Returns how often a user of this name has been deleted, or `None` if the user is disabled or

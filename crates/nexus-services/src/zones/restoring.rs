@@ -38,14 +38,52 @@ impl ZoneList {
     ) -> Result<Arc<ListedZone>> {
         self.permit(who).await?;
         self.replaced_by(ask)?;
-        let mut zone = self.new_entry(&ask.name, bucket);
-        let name = format!("{STAGING}{}", zone.id);
-        zone.name.clone_from(&name);
+        let mut zone = self.staging_entry(&ask.name, bucket);
         zone.description.clone_from(&ask.description);
         zone.quota = changed(Quota::default(), ask.quota);
         zone.storage_quota = ask.storage_quota.filter(|most| *most > 0);
-        zone.destroyed = true;
+        let name = zone.name.clone();
         self.zones.put(who, &name, || Ok(zone)).await
+    }
+
+    fn staging_entry(&self, name: &str, bucket: Option<String>) -> ListedZone {
+        let mut zone = self.new_entry(name, bucket);
+        (zone.name, zone.destroyed) = (format!("{STAGING}{}", zone.id), true);
+        zone
+    }
+
+    /// Adds a staging entry for a copy that the node makes when the holder of a zone changes.
+    pub async fn stage_copy(&self, of: &ListedZone) -> Result<ListedZone> {
+        let (zone, who) = (self.staging_entry(&of.name, None), Context::system());
+        let name = zone.name.clone();
+        let added = self.zones.put(&who, &name, || Ok(zone)).await?;
+        Ok(Arc::unwrap_or_clone(added))
+    }
+
+    /// Like [`swap`](Self::swap), for such a copy. The zone takes its `voter` and `holder`, and is confined.
+    pub async fn swap_copy(&self, name: &str, staged: &ListedZone) -> Result<()> {
+        let swapped = || {
+            let old = Arc::unwrap_or_clone(self.find(name)?);
+            let new = ListedZone {
+                id: staged.id.clone(),
+                bucket: None,
+                voter: staged.voter,
+                holder: staged.holder,
+                is_confined: true,
+                restored: None,
+                ..old.clone()
+            };
+            let old = ListedZone {
+                name: staged.name.clone(),
+                destroyed: true,
+                ..old
+            };
+            Ok(vec![
+                (name.to_owned(), Some(Arc::new(new))),
+                (staged.name.clone(), Some(Arc::new(old))),
+            ])
+        };
+        self.zones.change_all(&Context::system(), swapped).await
     }
 
     /// Lets the members of a cluster replicate the staged stores.
@@ -67,8 +105,6 @@ impl ZoneList {
                 name: ask.name.clone(),
                 id: staged.id.clone(),
                 bucket: staged.bucket.clone(),
-                voter: staged.voter,
-                holder: staged.holder,
                 // The node itself only copies the present state of a zone.
                 restored: (who.principal.kind != PrincipalKind::System).then_some(staged.created),
                 site: old

@@ -1,5 +1,8 @@
 //! Applies the updates of other sites to the rows and the tree, in one commit.
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use nexus_kernel::Result;
 use nexus_macros::declare_send;
 use nexus_tree::path::is_within;
@@ -7,8 +10,8 @@ use nexus_tree::path::is_within;
 use super::replaying::rebased;
 use super::{Engine, busy};
 use crate::messages::refused;
-use crate::records::{Location, Role, Row, Source, Update, Version, ancestors};
-use crate::store::{Batch, Effect, Observed};
+use crate::records::{FORMAT_UNITS, Location, Role, Row, Source, Update, Version, ancestors};
+use crate::store::{Batch, Effect};
 use crate::vector::Dot;
 
 const ATTEMPTS_MAX: usize = 32;
@@ -46,22 +49,35 @@ impl Engine {
                     if let Some((to, from)) = rename {
                         rows.push(self.store.row(&rebased(&update.path, to, from)).await?);
                     }
-                    let same = rows.iter().find_map(|row| {
-                        let mut heads = row.heads.iter();
-                        Some((heads.find(|it| it.value.etag == head.value.etag)?, row))
-                    });
-                    let local = same
-                        .or_else(|| rows.iter().find_map(|row| Some((row.winner()?, row))))
-                        .map(|(it, row)| it.source(&row.path, self.state.scanned));
-                    let want = Want {
-                        remote: head.source(&update.path, 0),
-                        local,
-                    };
-                    wants.extend((head.location.is_some() || want.is_here()).then_some(want));
+                    wants.extend(self.wants_of(head, &update.path, &rows));
                 }
             }
         }
         Ok(wants)
+    }
+
+    /// Pairs each content of a head with what the rows have of it.
+    fn wants_of(&self, head: &Version, path: &str, rows: &[Arc<Row>]) -> Vec<Want> {
+        let (mut by_etag, mut by_path) = (HashMap::new(), HashMap::new());
+        for row in rows.iter().rev() {
+            for own in &row.heads {
+                for (source, _) in own.sources(&row.path, self.state.scanned) {
+                    let is_anchor = source.path == row.path;
+                    let place = if is_anchor { path } else { &source.path };
+                    by_path.insert(place.to_owned(), source.clone());
+                    by_etag.insert(source.etag.clone(), source);
+                }
+            }
+        }
+        let wants = head.sources(path, 0).into_iter().map(|(remote, is_there)| {
+            let local = by_etag
+                .get(&remote.etag)
+                .or(by_path.get(&remote.path))
+                .cloned();
+            (Want { remote, local }, is_there)
+        });
+        let wants = wants.filter(|(want, is_there)| *is_there || want.is_here());
+        wants.map(|it| it.0).collect()
     }
 
     /// Applies as many updates as fit in one commit, and returns their number. If a local commit gets in
@@ -82,6 +98,9 @@ impl Engine {
                     outcome => may_replay = outcome.is_none(),
                 }
                 continue;
+            }
+            if let Some(first) = updates.first() {
+                self.note_clash(&mut batch, first).await?;
             }
             let count = self.plan(&mut batch, updates, pause.is_some()).await?;
             if count > 0 && (batch.by.is_none() || self.try_commit(batch, pause).await?) {
@@ -120,12 +139,23 @@ impl Engine {
             self.check_vector(&update.context)?;
             let old = self.row(batch, &update.path).await?;
             let row = old.joined(update, &batch.state.vector);
+            if self.is_in_unit(batch, &update.path).await? {
+                batch.by.get_or_insert_with(|| update.by.clone());
+                self.pass_over(batch, &old, &row, update).await?;
+                continue;
+            }
             let mut parents = Vec::new();
             if row.heads.iter().any(|head| old.head(head.dot).is_none()) {
                 parents = self.missing_parents(batch, update).await?;
             }
             let replaces_directory = !row.heads.is_empty() && old.is_undermined_by(&row);
-            let is_alone = replaces_directory || !parents.is_empty() || !row.losers().is_empty();
+            let has_unit = old
+                .heads
+                .iter()
+                .chain(&row.heads)
+                .any(|it| it.unit.is_some());
+            let is_alone =
+                replaces_directory || has_unit || !parents.is_empty() || !row.losers().is_empty();
             if is_alone && (batch.by.is_some() || !is_paused) {
                 return Ok(done);
             }
@@ -176,10 +206,7 @@ impl Engine {
         mut row: Row,
         update: &Update,
     ) -> Result<()> {
-        batch.state.vector.add(update.id);
-        if update.id.is_none() {
-            batch.state.horizon.add(self.compared.dots());
-        }
+        self.count(batch, update);
         let is_deleted_by_user = update.heads.is_empty() && !update.by.actor.is_empty();
         let is_only_revived = row.is_directory()
             && row
@@ -196,6 +223,11 @@ impl Engine {
             own = Some(self.next_dot(batch));
             row.context.add(row.dots());
             row.heads.retain(|head| !head.is_directory());
+        } else if let Some(version) = self.survivor(batch, old, &mut row, update).await? {
+            row.insert(Version {
+                dot: *own.insert(self.next_dot(batch)),
+                ..version
+            });
         } else if let Some(version) = self.roles_left_behind(batch, old, &row).await? {
             row.insert(Version {
                 dot: *own.insert(self.next_dot(batch)),
@@ -208,6 +240,39 @@ impl Engine {
             });
         }
         self.settle(batch, old, row, Some(update), own).await
+    }
+
+    /// Notes that the batch applies an update.
+    pub(super) fn count(&self, batch: &mut Batch, update: &Update) {
+        batch.state.vector.add(update.id);
+        batch.note_units(std::slice::from_ref(update));
+        if update.id.is_none() {
+            batch.state.horizon.add(self.compared.dots());
+        }
+    }
+
+    /// Returns a version that keeps what this site has, if the update would cost work that its site could
+    /// not know of.
+    async fn survivor(
+        &self,
+        batch: &mut Batch,
+        old: &Row,
+        row: &mut Row,
+        update: &Update,
+    ) -> Result<Option<Version>> {
+        let Some(seen) = row.heads.is_empty().then(|| old.observed()).flatten() else {
+            return self.match_units(batch, old, row, update).await;
+        };
+        let dot = batch.state.vector.next_of(self.origin);
+        let is_needed = self.may_need_object(batch, update).await?;
+        Ok(match old.is_directory() {
+            true => is_needed.then(|| old.revived(dot, Vec::new())),
+            // A program would go on writing to a file without a name.
+            false if is_needed || self.store.is_being_written(&old.path).await? => {
+                old.written(seen, dot, self.store.now()).pop()
+            }
+            false => None,
+        })
     }
 
     async fn has_entries(&self, batch: &Batch, directory: &str) -> Result<bool> {
@@ -238,18 +303,19 @@ impl Engine {
             ..Source::default()
         });
         let follows = self.keep_contents(old, &mut row).await?;
-        let state = row.winner().map(|it| Observed {
-            value: it.value.clone(),
-            roles: row.role_texts(),
-            author: it.author.clone(),
-        });
-        if follows.is_some() || !old.describes(state.as_ref()) {
-            let is_new = |loser: &&Version| {
-                old.losers()
-                    .iter()
-                    .all(|it| it.value.etag != loser.value.etag)
-            };
-            batch.has_conflict |= row.losers().iter().any(is_new);
+        let is_new = |loser: &&Version| {
+            let mut listed = old.losers().into_iter();
+            listed.all(|it| it.value.etag != loser.value.etag)
+        };
+        let (state, effects) = (row.observed(), batch.effects.len());
+        if old
+            .heads
+            .iter()
+            .chain(&row.heads)
+            .any(|it| it.unit.is_some())
+        {
+            self.place_unit(batch, old, &mut row, follows).await?;
+        } else if follows.is_some() || !old.describes(state.as_ref()) {
             batch.effects.push(Effect {
                 source,
                 state,
@@ -258,7 +324,13 @@ impl Engine {
                 follows,
             });
         }
-        self.log_row(batch, old, row, (received, own), 0).await
+        batch.has_conflict |= batch.effects.len() > effects && row.losers().iter().any(is_new);
+        let is_new_unit = old.unit().is_none() && row.unit().is_some();
+        self.log_row(batch, old, row, (received, own), 0).await?;
+        if is_new_unit {
+            self.remove_member_rows(batch, path, 0).await?;
+        }
+        Ok(())
     }
 
     /// Adds a row to the batch, and logs the received update and the change of this site that led to it.
@@ -272,7 +344,10 @@ impl Engine {
     ) -> Result<()> {
         if let Some(mut update) = received.filter(|it| it.id.is_some()).cloned() {
             for head in &mut update.heads {
-                head.location = row.head(head.dot).and_then(|it| it.location);
+                *head = head.unlocated();
+                if let Some(here) = row.head(head.dot) {
+                    (head.location, head.unit) = (here.location, here.unit.clone());
+                }
             }
             row.newest = self.log(batch, update, old, revision);
         }
@@ -290,7 +365,7 @@ impl Engine {
         same.unwrap_or(head).source(&old.path, self.state.scanned)
     }
 
-    /// Gives every head a location. Returns the last content that had to be set aside.
+    /// Gives every head a location, but not the members of a unit. Returns the last content that had to be set aside.
     async fn keep_contents(&self, old: &Row, row: &mut Row) -> Result<Option<Location>> {
         let Some(shown) = row.winner().map(|it| it.value.etag.clone()) else {
             return Ok(None);
@@ -300,6 +375,7 @@ impl Engine {
             let source = self.source_of(old, head);
             let location = match placed.iter().find(|it| it.0 == source.etag) {
                 Some((_, location)) => *location,
+                None if head.unit.is_some() => Location::default(),
                 None if source.location.inode != 0 => source.location,
                 None if old.winner().is_some_and(|it| it.value.etag == source.etag) => {
                     self.store.locate(&old.path, self.state.scanned).await?
@@ -313,5 +389,18 @@ impl Engine {
             placed.push((source.etag, location));
         }
         Ok(follows)
+    }
+}
+
+impl Batch {
+    /// Starts units at this site if another site has.
+    pub(super) fn note_units(&mut self, updates: &[Update]) {
+        if updates
+            .iter()
+            .flat_map(|it| &it.heads)
+            .any(|it| it.unit.is_some())
+        {
+            self.state.format = FORMAT_UNITS;
+        }
     }
 }

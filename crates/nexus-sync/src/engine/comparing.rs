@@ -141,6 +141,7 @@ impl Engine {
                     .filter(|dot| page.vector.covers(*dot))
                     .chain(recent.dots()),
             );
+            update.seen = update.heads.is_empty().then(|| page.vector.clone());
             let row = old.joined(&update, &self.state.vector);
             let is_removal = row.heads.is_empty() && !old.heads.is_empty();
             if old.is_undermined_by(&row) || is_removal && !comparison.needs_room {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_fs::identity::{PAUSE_MAX, is_backup};
 use nexus_kernel::Result;
 use nexus_text::TEXT_BYTES_MAX;
 use nexus_tree::path;
@@ -11,14 +12,13 @@ use super::replaying::rebased;
 use crate::appends::Appends;
 use crate::records::{FILE, Role, Row, Version};
 use crate::store::{Batch, LocalCommit, Observed};
+use crate::units::{Shape, Unit};
 use crate::vector::{Dot, Lineage};
 
 /// A version names this many of its former paths.
 const FORMER_MAX: usize = 8;
 /// The engine remembers this many files that were removed here.
 const REMOVED_MAX: usize = 64;
-/// The longest pause between the steps of one save, in nanoseconds.
-const SAVE_NANOS_MAX: u64 = 10_000_000_000;
 
 /// A file that has lost its name, which a save may give to its next version.
 pub(super) struct Removed {
@@ -120,7 +120,7 @@ impl Engine {
             },
             time: commit.time,
             actor: commit.by.actor.clone(),
-            is_superseded: only_moves(is_backup_name),
+            is_superseded: only_moves(is_backup),
             may_pass_losers: only_moves(is_sibling) && !old.roles().iter().any(Role::is_barrier),
         });
         self.removed
@@ -170,8 +170,10 @@ impl Engine {
             let Some(clock) = old.winner().map(|it| it.clock) else {
                 break;
             };
+            let fits = |unit: &Unit| unit.fits(Shape::of(path));
             if old.heads.iter().any(|it| it.value.etag == loser.value.etag)
-                || !self.store.has(&loser.source(path, commit.revision)).await?
+                || !loser.unit.as_ref().is_none_or(fits)
+                || !self.has_contents(loser, path, commit.revision).await?
             {
                 continue;
             }
@@ -193,6 +195,15 @@ impl Engine {
             self.publish(batch, &old, row, dot, commit).await?;
         }
         Ok(())
+    }
+
+    async fn has_contents(&self, version: &Version, path: &str, revision: u64) -> Result<bool> {
+        for (source, _) in version.sources(path, revision) {
+            if !self.store.has(&source).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// For an entry that another site has moved here, returns a version with the roles that it has at its
@@ -264,24 +275,12 @@ impl Version {
 
 impl Removed {
     fn is_close_to(&self, commit: &LocalCommit) -> bool {
-        self.actor == commit.by.actor && self.time.abs_diff(commit.time) <= SAVE_NANOS_MAX
+        self.actor == commit.by.actor && self.time.abs_diff(commit.time) <= PAUSE_MAX
     }
 }
 
 fn parent_of(path: &str) -> Option<&str> {
     Some(path::split(path)?.0)
-}
-
-/// Returns whether a file that moves from `old` to `new` stays in its directory under a name that
-/// contains its former one, as an editor's backup does.
-pub(super) fn is_backup_name(new: &str, old: &str) -> bool {
-    let places = path::split(new).zip(path::split(old));
-    !is_rotated(new) && places.is_some_and(|(new, old)| new.0 == old.0 && new.1.contains(old.1))
-}
-
-/// Returns whether a name ends with a number or a date, as that of a rotated log does.
-pub(super) fn is_rotated(path: &str) -> bool {
-    path.ends_with(|it: char| it.is_ascii_digit())
 }
 
 impl LocalCommit {
@@ -298,7 +297,7 @@ impl LocalCommit {
     }
 
     /// Returns the path from which the commit moved a path, or a directory above it.
-    fn source_of(&self, path: &str) -> Option<String> {
+    pub(super) fn source_of(&self, path: &str) -> Option<String> {
         self.move_above(path)
             .map(|(to, from)| rebased(path, to, from))
     }

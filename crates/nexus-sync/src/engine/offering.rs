@@ -6,11 +6,11 @@ use prost::Message;
 
 use super::{Engine, PAGE_BYTES, PAGE_UPDATES};
 use crate::messages::Response;
-use crate::records::{Entry, Update};
+use crate::records::{Entry, Location, Update};
 use crate::vector::Vector;
 
 /// The number of entries that are read at a time.
-const READ: usize = 64;
+pub(super) const READ: usize = 64;
 /// Without entries to remove, the hold on history moves in steps of this many revisions. Each move is
 /// itself a commit.
 const HOLD_STEP: u64 = 8;
@@ -31,13 +31,17 @@ impl Entry {
 impl Update {
     /// Completes the locations of the contents that were in the tree at a revision.
     pub(super) fn at(mut self, revision: u64) -> Self {
-        let locations = self
-            .heads
-            .iter_mut()
-            .filter_map(|head| head.location.as_mut());
-        locations
-            .filter(|it| it.inode == 0)
-            .for_each(|it| it.revision = revision);
+        let complete = |location: &mut Option<Location>| {
+            if let Some(location) = location.as_mut().filter(|it| it.inode == 0) {
+                location.revision = revision;
+            }
+        };
+        for head in &mut self.heads {
+            complete(&mut head.location);
+            for member in head.members_mut() {
+                complete(&mut member.location);
+            }
+        }
         self
     }
 }
@@ -54,7 +58,7 @@ impl Engine {
         ))
     }
 
-    async fn entries_after(&self, position: u64, limit: usize) -> Result<Vec<Entry>> {
+    pub(super) async fn entries_after(&self, position: u64, limit: usize) -> Result<Vec<Entry>> {
         let limit = (self.state.logged - position).min(limit as u64) as usize;
         let entries = self.store.entries(position, limit).await?;
         match entries.is_empty() {

@@ -7,13 +7,13 @@
 
 use std::collections::HashSet;
 
+use nexus_fs::identity::{is_backup, is_rotated};
 use nexus_kernel::{Kind, Result};
 use nexus_macros::{compile_once, declare_send};
 use nexus_tree::path::is_within;
 
 use super::Engine;
 use super::merging::BASES_MAX;
-use super::moving::{is_backup_name, is_rotated};
 use crate::records::{Author, Base, Location, Rename, Row, SYSTEM, Update, Version};
 use crate::store::{Batch, LocalCommit, Pause, Touched};
 use crate::vector::Dot;
@@ -101,7 +101,11 @@ impl Engine {
         let would_misplace_edit = !source.is_directory()
             && is_changed(&source, last)
             && is_saved(&last.path, &first.path, &updates[count..]);
+        // Renaming only the anchor of a unit could part it from its other files.
+        let splits_unit = source.unit().or(target.unit()).is_some()
+            || self.is_in_unit(batch, &first.path).await?;
         let can_replay = is_next
+            && !splits_unit
             && is_same_entry
             && is_free
             && !would_misplace_edit
@@ -140,6 +144,7 @@ impl Engine {
             to: updates[0].path.clone(),
             revision: 0,
         };
+        batch.note_units(updates);
         (batch.by, batch.state.renaming) = (Some(updates[0].by.clone()), Some(rename.clone()));
         match self.try_commit(batch, pause).await {
             Ok(true) => rename.revision = self.state.scanned,
@@ -196,7 +201,7 @@ impl Engine {
             is_replayed: true,
             ..LocalCommit::default()
         };
-        self.observe(batch, &commit, None).await
+        self.observe(batch, &commit, None, None).await
     }
 
     /// Before this site removes versions that the renaming site had not seen, gives their contents versions
@@ -248,12 +253,18 @@ impl Engine {
         let winner = row.winner().map(|it| it.dot);
         for head in row.heads.iter_mut().filter(|it| it.location.is_none()) {
             let mut here = source.heads.iter().rev();
+            // This site is about to replace such a version. A copy of it would escape an erasure.
+            let is_outdated = source.heads.is_empty() || winner == Some(head.dot);
             head.location = match here.find(|it| it.value.etag == head.value.etag) {
-                Some(same) => same.location,
+                Some(same) => {
+                    head.unit.clone_from(&same.unit);
+                    same.location
+                }
                 None if head.is_directory() => Some(Location::default()),
-                // This site is about to replace the version. A copy of it would escape an erasure.
-                None if source.heads.is_empty() || winner == Some(head.dot) => {
-                    self.find_earlier(&source, &head.value.etag).await?
+                None if is_outdated => self.find_earlier(&source, &head.value.etag).await?,
+                None if head.unit.is_some() => {
+                    self.set_members_aside(head, &update.path).await?;
+                    Some(Location::default())
                 }
                 None => {
                     let content = head.source(&update.path, rename.revision);
@@ -343,6 +354,5 @@ fn is_saved(path: &str, aside: &str, later: &[Update]) -> bool {
     let later = || later.iter().take(SAVE_UPDATES_MAX);
     !is_rotated(aside)
         && later().any(|it| it.path == path && !it.heads.is_empty())
-        && (is_backup_name(aside, path)
-            || later().any(|it| it.path == aside && it.heads.is_empty()))
+        && (is_backup(aside, path) || later().any(|it| it.path == aside && it.heads.is_empty()))
 }

@@ -9,14 +9,16 @@ use nexus_tree::path;
 use prost::Message;
 
 use super::Engine;
+use super::grouping::{Claim, Visited, visiting_order};
 use crate::records::{DIRECTORY, FORMAT, Row, key_of, keys_in};
 use crate::store::{Batch, LocalCommit, Observed, Touched};
+use crate::units::Shape;
 use crate::vector::Dot;
 
 enum Work {
     Visit(Touched),
     /// Records that a directory has gone, after its entries.
-    Replace(String, Option<Observed>),
+    Replace(String, Option<Box<Observed>>),
 }
 
 #[declare_send]
@@ -38,7 +40,7 @@ impl Engine {
             touched: vec![Touched::tree("/")],
             ..LocalCommit::default()
         };
-        self.observe(&mut batch, &commit, dot).await?;
+        self.observe(&mut batch, &commit, None, dot).await?;
         batch.state.format = FORMAT;
         self.commit(batch).await
     }
@@ -69,7 +71,8 @@ impl Engine {
     /// Brings the rows up to the newest revision.
     pub(crate) async fn scan(&mut self) -> Result<()> {
         let newest = self.store.revision().await?;
-        if !self.is_stale && self.state.scanned >= newest && self.state.renaming.is_none() {
+        let is_recorded = self.state.renaming.is_none() && self.state.unrecorded.is_empty();
+        if !self.is_stale && self.state.scanned >= newest && is_recorded {
             return Ok(());
         }
         match self.scan_log(newest).await {
@@ -85,13 +88,21 @@ impl Engine {
         let mut batch = self.begin().await?;
         while batch.state.scanned < newest {
             let (commits, until) = self.store.commits(batch.state.scanned, newest).await?;
-            for commit in &commits {
-                self.observe(&mut batch, commit, None).await?;
+            for (at, commit) in commits.iter().enumerate() {
+                self.observe(&mut batch, commit, commits.get(at + 1), None)
+                    .await?;
                 batch.state.scanned = commit.revision;
             }
             batch.state.scanned = until;
         }
-        if batch.entries.is_empty() {
+        if !batch.state.unrecorded.is_empty() {
+            let commit = LocalCommit {
+                revision: batch.state.scanned,
+                time: self.store.now(),
+                ..LocalCommit::default()
+            };
+            self.observe(&mut batch, &commit, None, None).await?;
+        } else if batch.rows.values().all(|slot| slot.new.is_none()) {
             self.state = batch.state;
             return Ok(());
         }
@@ -113,7 +124,7 @@ impl Engine {
             touched,
             ..LocalCommit::default()
         };
-        self.observe(&mut batch, &commit, None).await?;
+        self.observe(&mut batch, &commit, None, None).await?;
         (batch.state.scanned, batch.state.renaming) = (revision, None);
         self.commit(batch).await
     }
@@ -123,16 +134,9 @@ impl Engine {
         self.scan().await?;
         let mut batch = self.begin().await?;
         let old = self.row(&mut batch, path).await?;
-        let Some(winner) = old
-            .winner()
-            .filter(|_| old.losers().iter().any(|it| it.value.etag == etag))
-        else {
+        let is_listed = old.losers().iter().any(|it| it.value.etag == etag);
+        let Some(seen) = old.observed().filter(|_| is_listed) else {
             return Ok(());
-        };
-        let seen = Observed {
-            value: winner.value.clone(),
-            roles: old.role_texts(),
-            author: winner.author.clone(),
         };
         let commit = LocalCommit {
             revision: batch.state.scanned,
@@ -168,32 +172,46 @@ impl Engine {
         &mut self,
         batch: &mut Batch,
         commit: &LocalCommit,
+        next: Option<&LocalCommit>,
         import: Option<Dot>,
     ) -> Result<()> {
-        let mut pending: Vec<Work> = commit
-            .touched
-            .iter()
-            .rev()
-            .cloned()
-            .map(Work::Visit)
-            .collect();
+        let unrecorded = batch.state.unrecorded.iter().map(|it| Touched::tree(it));
+        let touched = commit.touched.iter().rev().cloned();
+        let mut pending = Vec::from_iter(unrecorded.chain(touched).map(Work::Visit));
+        let mut visited = Visited::before(commit, next);
         while let Some(work) = pending.pop() {
             if batch.is_full() {
                 self.flush(batch).await?;
             }
-            let (path, seen) = match work {
-                Work::Replace(path, seen) => (path, seen),
-                Work::Visit(at) => match self.visit(batch, at, commit, &mut pending).await? {
-                    Some(found) => found,
-                    None => continue,
+            let found = match work {
+                Work::Replace(path, seen) => Some((path, seen.map(|it| *it))),
+                Work::Visit(at) => match self.claim(batch, &at.path, &mut visited).await? {
+                    Claim::None => self.visit(batch, at, commit, &mut pending).await?,
+                    Claim::Member => None,
+                    Claim::Anchor(anchor) => {
+                        pending.extend([at, Touched::tree(&anchor)].map(Work::Visit));
+                        None
+                    }
                 },
             };
+            let Some((path, seen)) = found else { continue };
             let old = self.row(batch, &path).await?;
             if commit.is_replayed && seen.is_none() {
                 self.vouch_for(batch, &old, commit).await?;
             }
+            let is_unit = self
+                .observe_unit(batch, &old, seen.as_ref(), commit)
+                .await?;
+            if !is_unit && old.unit().is_some() {
+                // What is left of the unit needs rows of its own.
+                let tops = self.tops_of(Shape::of(&path), commit.revision).await?;
+                for top in tops.into_iter().filter(|it| it.path != path) {
+                    batch.state.unrecorded.push(top.path.clone());
+                    pending.push(Work::Visit(top));
+                }
+            }
             match (import, seen) {
-                (_, seen) if old.describes(seen.as_ref()) => {}
+                (_, seen) if is_unit || old.describes(seen.as_ref()) => {}
                 (Some(dot), Some(seen)) => batch.put(Row {
                     heads: old.written(seen, dot, commit.time),
                     ..Row::empty(&path)
@@ -202,6 +220,7 @@ impl Engine {
             }
             self.move_losers(batch, &path, commit).await?;
         }
+        batch.state.unrecorded.clear();
         Ok(())
     }
 
@@ -238,10 +257,10 @@ impl Engine {
         }
         let mut found = Some((at.path, seen));
         let last = found.take_if(|_| !is_directory);
-        pending.extend(last.map(|(path, seen)| Work::Replace(path, seen)));
+        pending.extend(last.map(|(path, seen)| Work::Replace(path, seen.map(Box::new))));
         let entries: BTreeMap<_, _> = entries
             .into_iter()
-            .map(|it| (it.path.clone(), it))
+            .map(|it| ((visiting_order(&it.path), it.path.clone()), it))
             .collect();
         pending.extend(entries.into_values().rev().map(Work::Visit));
         Ok(found)

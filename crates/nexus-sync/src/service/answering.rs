@@ -10,7 +10,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Site;
 use crate::messages::{
-    FETCH_BYTES_MAX, Part, Pull, Question, Request, Response, check_path, decode, refused,
+    FETCH_BYTES_MAX, PROBLEM_CHARS_MAX, Part, Pull, Question, Request, Response, check_path,
+    decode, refused,
 };
 use crate::records::{FORMAT, Source};
 use crate::store::Store;
@@ -21,7 +22,6 @@ const WAIT: Duration = Duration::from_secs(20);
 /// After a comparison, the changes that were made during it get this long to arrive. Other sites may have
 /// to wait meanwhile.
 const UNFINISHED_MAX: Duration = Duration::from_secs(30);
-const PROBLEM_CHARS_MAX: usize = 1_000;
 const RESTORED: &str = "has lost changes that it once had, as after a restore from a backup; they \
                         are sent again, but what was written there and never sent must be written \
                         again";
@@ -46,17 +46,23 @@ impl Site {
             }
             Question::More(vector) => {
                 let mut cursor = self.other(from, |it| it.ahead.clone());
-                response = self.engine.lock().await.offer(&vector, &mut cursor).await?;
+                let mut engine = self.engine.lock().await;
+                response = engine.offer(&vector, &mut cursor).await?;
+                response.erasures = Some(self.erasures().await?);
+                drop(engine);
                 self.other(from, |it| it.ahead = cursor);
                 self.flush().await?;
             }
             Question::Rows(rows) => {
-                response = self
-                    .scan()
-                    .await
-                    .rows_after(&rows.vector, &rows.after)
-                    .await?;
+                let mut engine = self.scan().await;
+                response = engine.rows_after(&rows.vector, &rows.after).await?;
+                response.erasures = Some(self.erasures().await?);
+                drop(engine);
                 self.flush().await?;
+            }
+            Question::Rules(rules) => {
+                self.take_rules(from, rules).await?;
+                response.rules = Some(self.rules_for(from));
             }
             Question::Fetch(fetch) => response.parts = self.parts(fetch.parts).await?,
             Question::Layout(source) => {
@@ -97,7 +103,8 @@ impl Site {
             if is_stuck && engine.check_ready_for(&vector).is_err() {
                 engine.adopt_unfinished().await?;
             }
-            let page = engine.offer(&vector, &mut cursor).await?;
+            let mut page = engine.offer(&vector, &mut cursor).await?;
+            page.erasures = Some(self.erasures().await?);
             self.other(from, |it| (it.ahead, it.cursor) = (cursor.clone(), cursor));
             drop(engine);
             let has_news = page.horizon.is_some() || !page.updates.is_empty();

@@ -9,9 +9,12 @@ use nexus_tree::caller::{Caller, ContentRead, ReadKind};
 use nexus_tree::resolve::resolve;
 
 use super::Site;
-use crate::records::{Row, SYMLINK, Version, hash_of};
+use crate::records::{Row, SYMLINK, Source, Value, Version, hash_of};
 use crate::store::Store;
+use crate::units::{Shape, named};
 use crate::zone::{CONFLICTS, gone};
+
+mod units;
 
 const PAGE: usize = 500;
 
@@ -96,11 +99,10 @@ impl Site {
             row.winner().unwrap_or(loser),
             Etag::from_bytes(&loser.value.etag)?,
         );
-        let number = self
-            .store
-            .find(&loser.source(&row.path, 0))
-            .await?
-            .map(|it| it.version + 1);
+        let shape = Shape::of(&row.path);
+        let anchor = named(loser.members(), shape.anchor_name());
+        let source = anchor.map_or_else(|| loser.source(&row.path, 0), |it| it.source(shape, 0));
+        let number = self.store.find(&source).await?.map(|it| it.version + 1);
         let listed = files
             .versions(&row.path, 1, number)
             .await
@@ -116,9 +118,10 @@ impl Site {
             path: row.path.clone(),
             etag: etag.to_string(),
             size: loser.value.size,
+            // One file says too little about a unit that has more.
             version: listed
                 .iter()
-                .find(|it| it.etag == etag)
+                .find(|it| source.etag == it.etag.to_bytes()[..] && loser.members().len() <= 1)
                 .map(|it| it.version),
             time: Timestamp(loser.value.modified),
             author: loser.author.clone(),
@@ -162,7 +165,14 @@ impl Site {
         if let Some(to) = &request.restore_to {
             self.permitted(files, Action::Read, &path).await?;
             let replaces = normalize(to)? == normalize(&request.path)?;
-            self.restore(files, &path, loser, (to, replaces)).await?;
+            let content = (&loser.value, &loser.source(&path, 0));
+            match loser.unit {
+                Some(_) => {
+                    self.restore_unit(files, (&row, loser), (to, replaces))
+                        .await?;
+                }
+                None => self.restore(files, &path, content, (to, replaces)).await?,
+            }
         }
         self.engine
             .lock()
@@ -176,21 +186,17 @@ impl Site {
         &self,
         files: &Session,
         path: &str,
-        loser: &Version,
+        (value, source): (&Value, &Source),
         (to, replaces): (&str, bool),
     ) -> Result<()> {
-        let record = self
-            .store
-            .find(&loser.source(path, 0))
-            .await?
-            .ok_or_else(|| gone(path))?;
+        let record = self.store.find(source).await?.ok_or_else(|| gone(path))?;
         let place = resolve(&self.store.view(), path, false).await?;
         let read = ContentRead {
             to: Some(to),
             ..ContentRead::of_file(ReadKind::Copy, path, &place.chain, &record)
         };
         self.caller(files).admit_read(read).await?;
-        let (store, is_link) = (&self.store.tree.content, loser.value.kind == SYMLINK);
+        let (store, is_link) = (&self.store.tree.content, value.kind == SYMLINK);
         if replaces
             && (is_link || files.lstat(path, At::Latest).await?.kind != nexus_fs::FileKind::File)
         {
@@ -211,13 +217,13 @@ impl Site {
         } else {
             Precondition::Absent
         };
-        let description = loser.value.metadata.get(DESCRIPTION_KEY);
+        let description = value.metadata.get(DESCRIPTION_KEY);
         let options = WriteOptions {
             metadata: Vec::from_iter(
                 description.map(|it| (DESCRIPTION_KEY.to_owned(), it.clone().into())),
             ),
             precondition,
-            mode: Some(loser.value.mode),
+            mode: Some(value.mode),
             ..WriteOptions::default()
         };
         files

@@ -47,8 +47,13 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn lacks(&self, update: &Update) -> bool {
-        let mut etags = update.heads.iter().map(|head| &head.value.etag);
-        etags.any(|etag| self.missing.contains(etag) && !self.staged.contains_key(etag))
+        let is_missing =
+            |etag: &Bytes| self.missing.contains(etag) && !self.staged.contains_key(etag);
+        let mut sources = update
+            .heads
+            .iter()
+            .flat_map(|it| it.sources(&update.path, 0));
+        !self.missing.is_empty() && sources.any(|(source, _)| is_missing(&source.etag))
     }
 }
 
@@ -77,6 +82,7 @@ impl Remote {
         let request = Request {
             format: FORMAT,
             question: Some(question),
+            knows_units: true,
         };
         decode(self.link.send(self.site.id, encode(&request)).await?)
     }

@@ -54,14 +54,18 @@ impl Site {
         pulled
     }
 
+    pub(super) fn remote(&self, site: &SiteInfo) -> Result<Remote> {
+        Ok(Remote {
+            link: self.link()?,
+            site: site.clone(),
+            store: self.store.clone(),
+            unreadable: self.other(site.id, |it| it.unreadable.clone()),
+        })
+    }
+
     #[nexus_macros::compile_once]
     async fn try_pull(&self, from: &SiteInfo, waits: bool) -> Result<bool> {
-        let remote = Remote {
-            link: self.link()?,
-            site: from.clone(),
-            store: self.store.clone(),
-            unreadable: self.other(from.id, |it| it.unreadable.clone()),
-        };
+        let remote = self.remote(from)?;
         let vector = self.scan().await.state.vector.clone();
         self.flush().await?;
         let problem = self
@@ -86,6 +90,9 @@ impl Site {
             page = self.page(&remote, Question::Pull(pull)) => page?,
             () = overdue, if is_idle => return Ok(false),
         };
+        if !self.begin_in_step(from.id, &page).await? {
+            return self.get_in_step(&remote).await;
+        }
         let caught_up = self.catch_up(&remote, page, waits).await;
         let revoked = match caught_up {
             Ok(_) => self.settle_revocations(&remote).await,

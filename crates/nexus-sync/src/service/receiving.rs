@@ -56,6 +56,7 @@ impl Site {
     pub(super) async fn page(&self, remote: &Remote, question: Question) -> Result<Response> {
         let is_of_log = !matches!(question, Question::Rows(_));
         let mut page = remote.ask(question).await?;
+        self.check_step(remote.site.id, &page);
         for update in &mut page.updates {
             update.accept_from(&remote.site.name)?;
             if update.id.is_some() != is_of_log {
@@ -181,6 +182,7 @@ impl Site {
                 .collect();
             files.recall_subtrees(Some(&reach)).await;
         }
+        let _in_step = self.stay_in_step(remote.site.id).await?;
         let mut done = 0;
         while done < updates.len() {
             // A commit in memory never waits, which would hold up the requests for the next segment.

@@ -10,8 +10,9 @@ use super::Site;
 use super::fetching::Remote;
 use crate::messages::{Question, Rows};
 use crate::records::{Revoked, Row, Update, Version};
-use crate::rules::is_barrier;
+use crate::rules::narrowed;
 use crate::store::Store;
+use crate::units::{Shape, named};
 use crate::vector::Vector;
 
 #[nexus_macros::declare_send]
@@ -77,7 +78,9 @@ impl Site {
 
     /// An entry that the other site has moved is still at its former path here.
     async fn narrow_access(&self, remote: &Remote, update: &Update, own: &Vector) -> Result<()> {
-        let has_rules = |it: &&Version| !it.roles.is_empty() || it.revoked != Revoked::default();
+        let has_rules = |it: &&Version| {
+            !it.roles.is_empty() || it.revoked != Revoked::default() || it.unit.is_some()
+        };
         for head in update.heads.iter().filter(has_rules) {
             for path in head.former.iter().chain([&update.path]) {
                 let row = self.store.row(path).await?;
@@ -90,14 +93,18 @@ impl Site {
                 }
                 let mut next = Row::clone(&row);
                 next.insert(head.clone());
-                let (old, mut new) = (row.role_texts(), next.role_texts());
-                new.retain(|text| is_barrier(text) || old.contains(text));
-                new.extend(old.iter().filter(|text| is_barrier(text)).cloned());
-                new.sort();
-                new.dedup();
-                if new != old {
-                    self.other(remote.site.id, |it| it.narrowed.insert(path.clone()));
-                    self.store.narrow_roles(path, &old, &new).await?;
+                let mut changes = vec![(path.clone(), row.role_texts(), next.role_texts())];
+                for member in row.unit().map_or(&[][..], Version::members) {
+                    let theirs = named(head.members(), &member.name).unwrap_or(member);
+                    let path = Shape::of(path).path_of(&member.name);
+                    changes.push((path, member.roles.clone(), theirs.roles.clone()));
+                }
+                for (path, old, new) in changes {
+                    let new = narrowed(&old, &new);
+                    if new != old {
+                        self.other(remote.site.id, |it| it.narrowed.insert(path.clone()));
+                        self.store.narrow_roles(&path, &old, &new).await?;
+                    }
                 }
             }
         }

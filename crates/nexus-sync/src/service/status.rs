@@ -10,6 +10,7 @@ use super::{Other, Site};
 use crate::engine::Engine;
 use crate::records::Entry;
 use crate::store::Store;
+use crate::units::MEMBERS_MAX;
 use crate::zone::SUSPENDED;
 
 const MINUTE_NANOS: u64 = 60_000_000_000;
@@ -31,10 +32,7 @@ impl Site {
 
     pub(crate) async fn progress(&self, revision: Revision) -> Result<Progress> {
         let (sites, engine) = (self.other_sites().await?, self.scan().await);
-        let mut progress = Progress {
-            reached: 1,
-            copies: 1,
-        };
+        let (copies, mut reached) = (1 + sites.len() as u32, Vec::new());
         for site in sites {
             let (other, oldest) = self.position(&engine, site.id).await?;
             let has_it = engine.state.scanned >= revision.0
@@ -42,10 +40,13 @@ impl Site {
                     .vector
                     .is_some_and(|it| it.covers_all(&engine.state.horizon))
                 && oldest.is_none_or(|entry| entry.revision > revision.0);
-            progress.reached += u32::from(has_it);
-            progress.copies += 1;
+            reached.extend(has_it.then_some(site.id));
         }
-        Ok(progress)
+        drop(engine);
+        let is_published = reached.is_empty() || self.has_published_all().await?;
+        reached.retain(|site: &SiteId| is_published && self.has_confirmed(*site));
+        let reached = 1 + reached.len() as u32;
+        Ok(Progress { reached, copies })
     }
 
     pub(crate) async fn status(&self) -> Result<ZoneStatus> {
@@ -68,6 +69,7 @@ impl Site {
             };
             if is_here {
                 copy.behind = Some(all.lead_over(&engine.state.vector));
+                status.problems.extend(self.rule_problems(&copy.name));
             } else {
                 let (other, oldest) = self.position(&engine, id).await?;
                 copy.behind = other.vector.as_ref().map(|it| all.lead_over(it));
@@ -80,11 +82,20 @@ impl Site {
                         .map(|it| format!("site {} {it}", copy.name)),
                 );
                 copy.problem = other.problem();
+                self.describe_rules(id, &copy.name, &mut status);
             }
             copy.lag_ms = copy.lag_ms.or(copy.behind.filter(|behind| *behind == 0));
             status.copies.push(copy);
         }
         status.problems.extend(self.problem.lock().clone());
+        status.problems.extend(self.store.clashes().await?);
+        status.problems.extend(engine.oversized.iter().map(|anchor| {
+            let anchor = nexus_tree::path::shown(anchor);
+            format!(
+                "the repository of {anchor} has more than {MEMBERS_MAX} files besides its objects, so \
+                 two sites' changes to it can be mixed; run `git pack-refs --all` in it"
+            )
+        }));
         status
             .problems
             .extend(self.store.oversized.lock().iter().map(|path| {

@@ -1,9 +1,10 @@
-//! The background work of a site: recording its changes, pulling from each other site, and trimming.
+//! The background work of a site: recording its changes, exchanging files and rules with each other site, and trimming.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join;
 use nexus_federation::mechanisms::{SiteId, SiteInfo};
 use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::helpers::Backoff;
@@ -11,6 +12,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::Site;
+use super::rules::KINDS;
 use crate::store::Store;
 
 /// Local commits are collected for this long, so that they share one commit and one message.
@@ -27,6 +29,9 @@ impl Site {
     pub(super) async fn run(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&self).keep_scanning());
+        for kind in KINDS {
+            tasks.spawn(Arc::clone(&self).keep_reconciling(kind));
+        }
         self.stopped
             .run_until_cancelled(self.follow_sites(&mut tasks))
             .await;
@@ -65,7 +70,7 @@ impl Site {
             for site in sites {
                 pulling
                     .entry(site.id)
-                    .or_insert_with(|| tasks.spawn(Arc::clone(self).keep_pulling(site)));
+                    .or_insert_with(|| tasks.spawn(Arc::clone(self).keep_exchanging(site)));
             }
             if timeout(TRIM_EVERY, self.sites_changed.notified())
                 .await
@@ -83,6 +88,11 @@ impl Site {
             .iter()
             .map(|site| self.other(site.id, |it| it.vector.clone().unwrap_or_default()))
             .collect();
+        let peers = sites
+            .iter()
+            .map(|site| self.other(site.id, |it| it.rules.clone()));
+        let peers: Vec<_> = peers.collect();
+        self.rules.trim(peers).await?;
         let needs_room = self.others.lock().values().any(|it| it.needs_room);
         self.scan()
             .await
@@ -94,10 +104,14 @@ impl Site {
             .await
     }
 
-    async fn keep_pulling(self: Arc<Self>, from: SiteInfo) {
+    async fn keep_exchanging(self: Arc<Self>, site: SiteInfo) {
+        join(self.keep_pulling(&site), self.keep_telling(&site)).await;
+    }
+
+    async fn keep_pulling(&self, from: &SiteInfo) {
         let mut backoff = Backoff::new(GATHER, RETRY_MAX);
         loop {
-            let pause = match self.pull(&from, backoff.failures() == 0).await {
+            let pause = match self.pull(from, backoff.failures() == 0).await {
                 Ok(had_changes) => {
                     backoff.reset();
                     if had_changes { Duration::ZERO } else { GATHER }

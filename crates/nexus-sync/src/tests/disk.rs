@@ -35,6 +35,8 @@ pub(super) struct Disk {
     /// The number of commits that succeed before the site crashes.
     pub fuse: Option<usize>,
     pub replays: usize,
+    /// The path of the file that a program has open for writing.
+    pub handle: Option<String>,
 }
 
 impl Disk {
@@ -81,6 +83,10 @@ impl Disk {
     }
 
     pub(super) fn rename(&mut self, from: &str, to: &str) {
+        self.handle.take_if(|it| it == to);
+        if let Some(open) = self.handle.as_mut().filter(|it| path::is_within(it, from)) {
+            *open = open.replacen(from, to, 1);
+        }
         let moved = self.tree().filter(|it| path::is_within(it.0, from));
         let moved: Vec<_> = moved.map(|it| (it.0.to_owned(), it.1.clone())).collect();
         for (path, file) in &moved {
@@ -134,13 +140,12 @@ impl Disk {
             let files = states.iter().flat_map(|it| &it.1);
             files.map(move |it| (path, &it.value))
         });
-        let heads = self
-            .rows
-            .iter()
-            .flat_map(|(path, (_, row))| row.heads.iter().map(move |it| (path, &it.value)));
-        let all = states.chain(heads);
-        all.map(|(path, it)| (path.clone(), it.etag.clone()))
-            .collect()
+        let heads = self.rows.iter().flat_map(|(path, (_, row))| {
+            let sources = row.heads.iter().flat_map(|it| it.sources(path, 0));
+            sources.map(|(it, _)| (it.path, it.etag))
+        });
+        let states = states.map(|(path, it)| (path.clone(), it.etag.clone()));
+        states.chain(heads).collect()
     }
 
     fn keep(&mut self, content: Bytes) -> Location {
@@ -229,6 +234,18 @@ impl Store for Mutex<Disk> {
         Ok(source.etag.starts_with(&earlier.etag))
     }
 
+    async fn starts_with(&self, source: &Source, bytes: &[u8]) -> Result<bool> {
+        Ok(source.etag.starts_with(bytes))
+    }
+
+    async fn is_being_written(&self, path: &str) -> Result<bool> {
+        Ok(self.lock().handle.as_deref() == Some(path))
+    }
+
+    async fn lock_out(&self, _: &str) -> Result<Option<Pause>> {
+        Ok(Some(Box::new(())))
+    }
+
     fn stage(&self, content: Bytes) -> Bytes {
         self.lock().staged.push(content.clone());
         content
@@ -267,6 +284,12 @@ impl Store for Mutex<Disk> {
             disk.replays += 1;
         }
         for effect in &batch.effects {
+            if let Some(open) = disk.handle.as_ref().filter(|it| **it == effect.source.path) {
+                assert!(
+                    effect.state.is_some(),
+                    "{open} was removed while it was open"
+                );
+            }
             disk.set(&effect.source.path, effect.state.clone());
         }
         for row in batch.rows.values().flat_map(|slot| &slot.new) {

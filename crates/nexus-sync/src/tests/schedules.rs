@@ -4,7 +4,8 @@
 //!
 //! Every write adds a line that is unique. The checks follow those lines, and know nothing of the rules.
 //! In every second schedule, users also rename files and directories, save as editors do, and append. A line
-//! may then be at any path, because changes follow renames.
+//! may then be at any path, because changes follow renames. They also write to files that they keep open.
+//! In every third schedule they commit to a repository, which must never mix the files of two commits.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::store::Observed;
 use crate::zone::GONE;
 
 mod changes;
+mod repository;
 
 const STEPS: usize = 60;
 const HOUR: i64 = 3_600_000_000_000;
@@ -54,6 +56,7 @@ struct World {
     /// The paths at which a user has confirmed a content or moved something to or from, which may beat a delete.
     renewed: BTreeSet<String>,
     has_renames: bool,
+    has_repository: bool,
     serial: usize,
     merges: usize,
     comparisons: usize,
@@ -72,8 +75,7 @@ fn file(kind: u32, content: &str) -> Observed {
     };
     Observed {
         value,
-        roles: Vec::new(),
-        author: String::new(),
+        ..Observed::default()
     }
 }
 
@@ -93,16 +95,10 @@ fn visible(disk: &Disk, path: &str) -> Vec<Bytes> {
         .get(path)
         .map(|it| it.1.losers())
         .unwrap_or_default();
-    let losers = losers
-        .into_iter()
-        .filter(|it| disk.has(&it.source(path, 0)))
-        .map(|it| &it.value);
-    disk.get(path)
-        .map(|it| &it.value)
-        .into_iter()
-        .chain(losers)
-        .map(|it| it.etag.clone())
-        .collect()
+    let sources = losers.into_iter().flat_map(|it| it.sources(path, 0));
+    let losers = sources.filter(|it| disk.has(&it.0)).map(|it| it.0.etag);
+    let shown = disk.get(path).map(|it| it.value.etag.clone());
+    shown.into_iter().chain(losers).collect()
 }
 
 fn is_restricted(disk: &Disk, path: &str) -> bool {
@@ -126,6 +122,7 @@ impl World {
             secret: BTreeSet::new(),
             renewed: BTreeSet::new(),
             has_renames: seed % 2 == 1,
+            has_repository: (seed / 3).is_multiple_of(3),
             serial: 0,
             merges: 0,
             comparisons: 0,
@@ -152,6 +149,7 @@ impl World {
         ))
         .unwrap();
         now(engine.import()).unwrap();
+        now(engine.start_units()).unwrap();
         let backup = disk.lock().clone();
         Site {
             disk,
@@ -166,6 +164,7 @@ impl World {
     fn restart(&mut self, at: usize) {
         let site = &mut self.sites[at];
         site.disk.lock().fuse = None;
+        site.disk.lock().handle = None;
         site.engine = now(Engine::open(
             site.disk.clone(),
             self.random.below(usize::MAX) as u64,
@@ -198,14 +197,15 @@ impl World {
 
     /// Returns the lines of a content as they are owed.
     fn facts(&self, path: &str, content: &Bytes) -> Vec<Fact> {
-        lines(if self.has_renames { "" } else { path }, content)
+        let may_move = self.has_renames || self.has_repository;
+        lines(if may_move { "" } else { path }, content)
     }
 
     /// Lets conflicts follow the renames so far, because a user who removes a file knowingly removes them.
     fn show_conflicts(&mut self, at: usize) -> Result<()> {
         let site = &mut self.sites[at];
         let has_conflicts = |disk: &Disk| disk.rows.values().any(|it| !it.1.losers().is_empty());
-        if self.has_renames && has_conflicts(&site.disk.lock()) {
+        if (self.has_renames || self.has_repository) && has_conflicts(&site.disk.lock()) {
             now(site.engine.scan())?;
         }
         Ok(())
@@ -295,6 +295,9 @@ impl World {
         let at = self.random.below(count);
         let other = (at + 1 + self.random.below(count - 1)) % count;
         match self.random.below(100) {
+            0..15 if self.has_repository => {
+                self.show_conflicts(at).map(|()| self.use_repository(at))?;
+            }
             0..30 => self.show_conflicts(at).map(|()| self.change(at))?,
             30..80 if self.sites[at].comparison.is_some() => {
                 let damaged = self.random.path();
@@ -398,6 +401,7 @@ impl World {
 
     fn check_site(&self, at: usize, deleted: &[Fact]) -> Result<()> {
         let disk = self.sites[at].disk.lock();
+        repository::check(&disk)?;
         for fact in deleted {
             if disk.get(&fact.0).is_some_and(|it| it.value.etag == fact.1)
                 && !self.renewed.iter().any(|it| is_within(&fact.0, it))

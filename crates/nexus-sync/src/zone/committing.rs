@@ -1,5 +1,6 @@
 //! Commits a batch: its records, and its changes of the tree under the name of their author.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nexus_kernel::{Durability, Guard, KeyRange, Op, Result, Revision};
@@ -10,7 +11,7 @@ use nexus_tree::tx::Tx;
 use nexus_tree::{holds, keys};
 
 use super::{CONFLICTS, LOG, ROWS, STATE, SUSPENDED, ZoneStore, key, position};
-use crate::records::{Author, Location, Row, hash_of, key_of};
+use crate::records::{Author, Location, Row, Version, hash_of, key_of};
 use crate::store::{Batch, Pause};
 
 #[nexus_macros::declare_send]
@@ -139,6 +140,9 @@ impl ZoneStore {
         {
             tx.also(Op::Put(key(LOG, &position(number)), encode(entry)));
         }
+        for paths in &batch.clashes {
+            tx.also(super::clashes::record(paths));
+        }
         if batch.trims {
             let (start, end) = (key(LOG, ""), key(LOG, &position(state.trimmed + 1)));
             tx.also(Op::DeleteRange(KeyRange { start, end }));
@@ -155,23 +159,20 @@ impl ZoneStore {
                 false => Op::Put(name, encode(&**row)),
             });
             let (old, new) = (companions(&slot.old), companions(row));
-            old.into_iter()
-                .filter(|it| !new.contains(it))
-                .for_each(|(name, _)| tx.also(Op::Delete(name)));
-            new.into_iter()
-                .for_each(|(name, value)| tx.also(Op::Put(name, value)));
+            for (name, _) in old.difference(&new) {
+                tx.also(Op::Delete(name.clone()));
+            }
+            for (name, value) in new.difference(&old) {
+                tx.also(Op::Put(name.clone(), value.clone()));
+            }
         }
         Ok(())
     }
 }
 
 /// Returns the records that list a row's conflicts, and that hold the contents which are not in the tree.
-fn companions(row: &Row) -> Vec<(bytes::Bytes, bytes::Bytes)> {
-    let aside = row
-        .heads
-        .iter()
-        .filter_map(|head| head.location)
-        .filter(|it| it.inode != 0);
+fn companions(row: &Row) -> BTreeSet<(bytes::Bytes, bytes::Bytes)> {
+    let aside = row.heads.iter().flat_map(Version::asides).map(|it| it.1);
     let held = aside.map(|it| holds::state_row(it.inode, it.revision, &hash_of(&row.path)));
     let listed = (!row.losers().is_empty())
         .then(|| (key(CONFLICTS, &hash_of(&row.path)), row.path.clone().into()));

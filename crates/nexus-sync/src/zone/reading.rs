@@ -328,6 +328,7 @@ impl ZoneStore {
             value,
             roles,
             author,
+            ..Observed::default()
         }))
     }
 }

@@ -27,26 +27,17 @@ use crate::{ConsistencyLevel, ServedZone, Zones};
 
 /// The first byte of a message between sites: a request for a token to join with, a call of the
 /// federation layer, and a request for the leader's status.
-const INVITE: u8 = 1;
+pub(super) const INVITE: u8 = 1;
 const CALL: u8 = 2;
 const STATUS: u8 = 3;
 /// Passes a request for a token on to the leader. The id of the joining site follows.
 const TOKEN: u8 = 4;
 
 /// How long a joining site may be without contact with the leader.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// The services that act outside their zone, and therefore do not run in a shared one.
-const OUTWARD_SERVICES: [&str; 8] = [
-    "hooks",
-    "workflows",
-    "webhooks",
-    "exporters",
-    "credentials",
-    "accounts",
-    "mounts",
-    "peers",
-];
+const OUTWARD_SERVICES: [&str; 5] = ["exporters", "credentials", "accounts", "mounts", "peers"];
 
 enum Conversion {
     Share(Origin),
@@ -76,7 +67,7 @@ async fn check_self_contained(zone: &ServedZone) -> Result<()> {
         used.push("attached stores");
     }
     if used.is_empty() {
-        return Ok(());
+        return zone.services.automation()?.check_shareable();
     }
     Err(Error::conflict(format!(
         "the zone has {}, which a zone with replicas at other sites cannot have; remove them first",
@@ -103,14 +94,17 @@ impl Zones {
             return Ok(());
         }
         root.app.zone.raise_format_for_replicas().await?;
-        if let Some((member, _)) = &self.cluster {
+        if self.open.host.is_replicated() {
             return match how {
-                Conversion::Share(origin) => self.hold(member, &zone, origin).await,
-                Conversion::Detach => self.take_back(member, &zone).await,
+                Conversion::Share(origin) => replicas.hold(&self, &zone, origin).await,
+                Conversion::Detach => replicas.take_back(&self, &zone).await,
                 Conversion::Release => {
                     self.list.relist(&name, |it| it.is_confined = false).await?;
                     self.publish().await?;
-                    member.close_at_leader(&zone.id).await;
+                    match &self.cluster {
+                        Some((member, _)) => member.close_at_leader(&zone.id).await,
+                        None => self.open.close_when_unused(&name).await,
+                    }
                     Ok(())
                 }
             };
@@ -135,7 +129,7 @@ impl Zones {
 
 #[compile_once]
 impl Replicas {
-    fn link(&self, zone: &str) -> Result<Arc<dyn SiteLink>> {
+    pub(super) fn link(&self, zone: &str) -> Result<Arc<dyn SiteLink>> {
         match self.owner()? {
             Owner::Root(..) => self.attached_link(zone),
             Owner::Member(member) => Ok(member.site_link(zone)),
@@ -192,19 +186,28 @@ impl Replicas {
         let Owner::Member(member) = self.owner()? else {
             return Err(moving());
         };
-        member.led(zone)?.zone.holder.ok_or_else(moving)?;
+        let held = member.led(zone)?.zone;
+        held.holder.ok_or_else(moving)?;
         match call {
+            HolderCall::LacksCopy | HolderCall::Evict(_) if payload != held.id.as_bytes() => {
+                return Err(moving());
+            }
+            HolderCall::LacksCopy => return Ok(flag(!self.groups.has_copy(&held.id))),
+            HolderCall::Evict(site) => self.member(zone).await?.evict(site).await?,
             HolderCall::Answer(from) => return self.answer(zone, from, payload).await,
-            HolderCall::Status => return self.status(zone).await.map(Wire::encode),
+            HolderCall::Status => return self.own_status(zone).await.map(Wire::encode),
             HolderCall::Remove(site) => self.remove(zone, site).await?,
             HolderCall::CatchUp => self.catch_up(zone).await?,
             HolderCall::AwaitVote => self.until_voting(zone).await?,
-            HolderCall::Return => run_to_completion(member.return_copy(zone.to_owned())).await?,
+            HolderCall::Return => {
+                let returning = member.return_copy(zone.to_owned(), payload);
+                return run_to_completion(returning).await.map(flag);
+            }
         }
         Ok(Bytes::new())
     }
 
-    async fn member(&self, name: &str) -> Result<Arc<dyn SiteMember>> {
+    pub(super) async fn member(&self, name: &str) -> Result<Arc<dyn SiteMember>> {
         let (owner, name) = (self.owner()?, name.to_owned());
         run_to_completion(async move {
             let _guard = owner.registry().lock(&name).await;
@@ -218,7 +221,24 @@ impl Replicas {
 
     async fn convert(&self, name: &str, how: Conversion) -> Result<()> {
         let (root, zones) = self.zones()?;
+        let automation = root.services.automation()?;
+        match &how {
+            Conversion::Share(_) => automation.share_definitions(name).await?,
+            // What other sites have stored must still need approval. A damaged zone can leave too.
+            Conversion::Release if self.listed(name)?.is_confined => {
+                if let Err(error) = automation.share_definitions(name).await {
+                    tracing::warn!(%error, zone = name, "check the zone's hooks, webhooks and workflows");
+                }
+            }
+            Conversion::Release | Conversion::Detach => {}
+        }
         run_to_completion(zones.convert(root, name.to_owned(), how)).await
+    }
+
+    /// Tells the zone's leader which hooks, webhooks and workflows this site has approved.
+    async fn offer_automation(&self, zone: &str) -> Result<()> {
+        let (root, _) = self.zones()?;
+        root.services.automation()?.offer_definitions(zone).await
     }
 
     /// Restarts the background work of a converted zone. A cluster member does that by itself.
@@ -264,12 +284,49 @@ impl Replicas {
             }
             sleep(5 * RETRY_AFTER).await;
         }
-        Err(Error::unavailable(
-            "this site has no contact with the zone's leader; check that all sites can reach each \
-             other's `sites.address`, and join again",
-        )
-        .with("zone", zone))
+        Err(no_contact(zone))
     }
+
+    /// Returns the status as this node's member sees it.
+    async fn own_status(&self, zone: &str) -> Result<ZoneStatus> {
+        let copies = async { self.member(zone).await?.copies().await };
+        let (status, copies) = tokio::join!(self.leader_status(zone), copies);
+        let mut status = status.unwrap_or_else(|error| ZoneStatus {
+            problems: vec![error.to_string()],
+            ..ZoneStatus::default()
+        });
+        let (sites, at_leader) = (
+            self.link(zone)?.sites().await?,
+            std::mem::take(&mut status.copies),
+        );
+        for (id, mut copy) in copies.unwrap_or_default() {
+            copy.lag_ms = at_leader
+                .iter()
+                .find(|it| it.name == copy.name)
+                .and_then(|it| it.lag_ms);
+            if let Some(site) = sites.iter().find(|site| site.id == id) {
+                for lost in status.lost.iter_mut().filter(|it| it.leader == copy.name) {
+                    lost.leader.clone_from(&site.name);
+                }
+                copy.name.clone_from(&site.name);
+            }
+            status.copies.push(copy);
+        }
+        Ok(status)
+    }
+}
+
+pub(super) fn no_contact(zone: &str) -> Error {
+    Error::unavailable(
+        "this site has no contact with the zone's leader; check that all sites can reach each \
+         other's `sites.address`, and join again",
+    )
+    .with("zone", zone)
+}
+
+/// Encodes a response that is not empty if something is the case.
+fn flag(is_so: bool) -> Bytes {
+    Vec::from_iter(is_so.then_some(1_u8)).into()
 }
 
 fn no_sites(zone: &str) -> Error {
@@ -279,6 +336,10 @@ fn no_sites(zone: &str) -> Error {
 
 #[async_trait]
 impl Consensus for Replicas {
+    async fn check_site(&self) -> Result<()> {
+        self.groups.check_node().await
+    }
+
     fn attach(&self, link: Arc<dyn SiteLink>) {
         self.links.lock().insert(link.zone().to_owned(), link);
     }
@@ -299,12 +360,13 @@ impl Consensus for Replicas {
     async fn found(&self, zone: &str) -> Result<()> {
         let listed = self.listed(zone)?;
         if listed.is_shared() {
-            return Ok(());
+            return self.offer_automation(zone).await;
         }
         self.check(zone).await?;
         let origin = Origin::Founded(self.own_site(zone).await?.id);
         self.convert(zone, Conversion::Share(origin)).await?;
-        self.catch_up(zone).await
+        self.catch_up(zone).await?;
+        self.offer_automation(zone).await
     }
 
     async fn join(&self, zone: &str, via: SiteId) -> Result<()> {
@@ -318,13 +380,11 @@ impl Consensus for Replicas {
             let origin = Origin::Joined(token, own.is_witness);
             self.convert(zone, Conversion::Share(origin)).await?;
         }
-        match self
-            .at_holder(zone, HolderCall::AwaitVote, Bytes::new())
-            .await?
-        {
-            Some(_) => Ok(()),
-            None => self.until_voting(zone).await,
+        let elsewhere = self.at_holder(zone, HolderCall::AwaitVote, Bytes::new());
+        if elsewhere.await?.is_none() {
+            self.until_voting(zone).await?;
         }
+        self.offer_automation(zone).await
     }
 
     async fn remove(&self, zone: &str, site: SiteId) -> Result<()> {
@@ -367,6 +427,17 @@ impl Consensus for Replicas {
     }
 
     async fn answer(&self, zone: &str, from: SiteId, message: Bytes) -> Result<Bytes> {
+        if message.first() == Some(&nexus_federation::Site::AUTOMATION_MESSAGE) {
+            // In eventual mode, a site acts only on the changes in its own copy.
+            if !self.listed(zone)?.is_shared() {
+                return Err(no_sites(zone));
+            }
+            let (root, _) = self.zones()?;
+            return crate::hooks::answer_site(&root, zone, &message[1..]).await;
+        }
+        if message.first() == Some(&INVITE) {
+            self.evict(zone, from).await?;
+        }
         let elsewhere = self.at_holder(zone, HolderCall::Answer(from), message.clone());
         if let Some(response) = elsewhere.await? {
             return Ok(response);
@@ -381,7 +452,7 @@ impl Consensus for Replicas {
             Some(&TOKEN) if let Some(site) = message[1..].first_chunk() => {
                 let site = SiteId::from_be_bytes(*site);
                 let member = self.member(zone).await?;
-                // An interrupted attempt may have left a member that never started.
+                // The site may be replacing its member, or an interrupted attempt may have left one.
                 member.remove(site).await?;
                 member.invite(site).await.map(Bytes::from)
             }
@@ -412,33 +483,18 @@ impl Consensus for Replicas {
     }
 
     async fn status(&self, zone: &str) -> Result<ZoneStatus> {
-        let elsewhere = self.at_holder(zone, HolderCall::Status, Bytes::new());
-        if let Some(status) = elsewhere.await? {
-            return ZoneStatus::decode(status);
-        }
-        let copies = async { self.member(zone).await?.copies().await };
-        let (status, copies) = tokio::join!(self.leader_status(zone), copies);
-        let mut status = status.unwrap_or_else(|error| ZoneStatus {
-            problems: vec![error.to_string()],
-            ..ZoneStatus::default()
-        });
-        let (sites, at_leader) = (
-            self.link(zone)?.sites().await?,
-            std::mem::take(&mut status.copies),
-        );
-        for (id, mut copy) in copies.unwrap_or_default() {
-            copy.lag_ms = at_leader
-                .iter()
-                .find(|it| it.name == copy.name)
-                .and_then(|it| it.lag_ms);
-            if let Some(site) = sites.iter().find(|site| site.id == id) {
-                for lost in status.lost.iter_mut().filter(|it| it.leader == copy.name) {
-                    lost.leader.clone_from(&site.name);
-                }
-                copy.name.clone_from(&site.name);
-            }
-            status.copies.push(copy);
-        }
-        Ok(status)
+        let status = match self.at_holder(zone, HolderCall::Status, Bytes::new()).await {
+            Ok(Some(status)) => ZoneStatus::decode(status),
+            Ok(None) => self.own_status(zone).await,
+            Err(error) => Err(error),
+        };
+        let Some(replacement) = self.replacement(zone) else {
+            return status;
+        };
+        // The old member's advice would mislead.
+        Ok(ZoneStatus {
+            problems: vec![replacement],
+            ..status.unwrap_or_default()
+        })
     }
 }

@@ -2,8 +2,8 @@
 
 use clap::Subcommand;
 use nexus_api::{
-    AdoptZone, ListMounts, ListRoots, MountZone, ReconcileMounts, Reconciled, SplitZone,
-    UnmountZone, ZoneMount, ask,
+    AdoptZone, JoinReplica, ListMounts, ListRoots, MountZone, ReconcileMounts, Reconciled,
+    SplitZone, UnmountZone, ZoneMount, ask,
 };
 use nexus_client::Result;
 
@@ -35,6 +35,9 @@ Examples:
         /// Mount in the root of this user:NAME or agent:NAME, who then sees only such mounts
         #[arg(long = "for", value_name = "PRINCIPAL")]
         root_of: Option<String>,
+        /// Keep a full copy at this site, as an equal; SOURCE is PEER:/DIRECTORY or an invitation
+        #[arg(long, conflicts_with_all = ["read_only", "root_of"])]
+        replica: bool,
     },
     /// Remove a mount point; the mounted files are not affected
     #[command(alias = "umount")]
@@ -82,8 +85,15 @@ impl Mounts {
             Self::Mount {
                 source,
                 path,
+                replica: true,
+                ..
+            } => mount_replica(app, source, path.to_string()).await,
+            Self::Mount {
+                source,
+                path,
                 read_only,
                 root_of,
+                ..
             } => {
                 let path = path.to_string();
                 mount(
@@ -133,15 +143,27 @@ impl Mounts {
                 .await
             }
             Self::Adopt { path } => adopt(app, path.to_string()).await,
-            Self::Check => {
-                let found = client.call(ReconcileMounts::default()).await?;
-                if !found.problems.is_empty() {
-                    app.exit = Exit::Failure;
-                }
-                app.out.show_value(&found, |_| findings(&found))
-            }
+            Self::Check => check(app).await,
         }
     }
+}
+
+async fn check(app: &mut App) -> Result<()> {
+    let found = app.client().await?.call(ReconcileMounts::default()).await?;
+    if !found.problems.is_empty() {
+        app.exit = Exit::Failure;
+    }
+    app.out.show_value(&found, |_| findings(&found))
+}
+
+/// Joins a zone as an equal site, and mounts it.
+pub(in crate::commands) async fn mount_replica(
+    app: &mut App,
+    invitation: String,
+    path: String,
+) -> Result<()> {
+    let path = Some(path);
+    super::sites::join(app, ask!(JoinReplica { invitation, path })).await
 }
 
 /// Mounts a zone, and prints the mount.

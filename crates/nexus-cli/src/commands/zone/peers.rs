@@ -93,8 +93,8 @@ pub(super) struct Share {
     /// [default: the node's own certificate]
     #[arg(long, value_name = "SHA256")]
     public_fingerprint: Option<String>,
-    /// Invite the other site to keep a full copy of the zone that is mounted at the path; it must be
-    /// trusted with all of the zone's bytes
+    /// Invite the other site to keep a full copy of the directory, which becomes a zone if it is none;
+    /// that site must be trusted with all of the zone's bytes
     #[arg(long, conflicts_with_all = ["role", "everyone", "read_only"])]
     replica: bool,
     /// With --replica, the name of this site [default: origin]

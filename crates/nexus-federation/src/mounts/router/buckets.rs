@@ -192,6 +192,17 @@ impl Router {
     }
 }
 
+/// Returns the paths of the objects that a request names.
+pub(crate) fn object_paths(request: &mut AnyRequest) -> Vec<String> {
+    use nexus_api::path::join;
+    if let Some(sent) = request.get::<InBucket<DeleteObjects>>() {
+        let names = sent.request.0.iter();
+        return names.map(|it| join(&sent.bucket, &it.0.key)).collect();
+    }
+    let keys = keys_of(request).unwrap_or_default().into_iter();
+    keys.map(|(bucket, key)| join(bucket, key)).collect()
+}
+
 /// Returns the keys of a request on single objects, each with the path of its bucket.
 fn keys_of(request: &mut AnyRequest) -> Option<Vec<(&mut String, &mut String)>> {
     macro_rules! one_key {

@@ -144,6 +144,10 @@ impl Router {
             if is_valid && let Some((point, _)) = self.mount_on(who, &path, true).await? {
                 return Err(point.not_reached(&request));
             }
+            if is_valid && site.state.is_shared() {
+                let (_, points) = self.below(who, &path, &nexus_api::At::latest()).await?;
+                self.left_out.extend(points.into_iter().map(|it| it.path));
+            }
             return Ok(self
                 .space
                 .own()

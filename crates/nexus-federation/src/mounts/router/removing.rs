@@ -60,7 +60,14 @@ impl Router {
     async fn points_in(&self, who: &Context, path: &str) -> Result<Vec<Point>> {
         Ok(match self.mount_on(who, path, true).await? {
             Some((point, rest)) => Vec::from_iter((rest == "/").then_some(point)),
-            None => self.below(who, path, &At::latest()).await?.1,
+            // The removal itself reports a directory that cannot be read.
+            None => {
+                self.space
+                    .below(who, path, &At::latest())
+                    .await
+                    .unwrap_or_default()
+                    .1
+            }
         })
     }
 

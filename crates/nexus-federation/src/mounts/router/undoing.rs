@@ -377,6 +377,10 @@ impl Router {
     /// Syncs this zone, and each mounted zone that has had relaxed changes since its last sync.
     pub(super) async fn sync(&self, caller: &Caller, sync: Sync) -> Result<CurrentRevision> {
         let (who, revision) = (&caller.context, self.in_one_zone(caller, sync).await?);
+        // Every change that leaves a shared zone is durable.
+        if self.space.site().state.is_shared() {
+            return Ok(revision);
+        }
         for point in self.below(who, "/", &At::latest()).await?.1 {
             let writes = &point.mount.relaxed_writes;
             let made = writes.made.load(Ordering::Acquire);

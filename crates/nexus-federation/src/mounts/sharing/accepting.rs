@@ -127,6 +127,7 @@ impl Site {
                 _ => {}
             }
         }
+        described.replica_invitations = self.replicas_offered_to(&request.peer_secret)?;
         described.known_as = label.strip_prefix(PEER).map(str::to_owned);
         Ok(described)
     }

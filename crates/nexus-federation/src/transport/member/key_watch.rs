@@ -19,13 +19,13 @@ use crate::mounts::feeds;
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Clone)]
-pub(super) struct KeyWatch {
+pub(crate) struct KeyWatch {
     who: Arc<Principal>,
     clock: Arc<dyn Clock>,
 }
 
 impl KeyWatch {
-    pub(super) fn new(who: &Context, clock: &Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(who: &Context, clock: &Arc<dyn Clock>) -> Self {
         Self {
             who: Arc::clone(&who.principal),
             clock: Arc::clone(clock),
@@ -46,7 +46,7 @@ impl KeyWatch {
     }
 
     /// Waits for `work` while the key is in force. A change that was made is reported in any case.
-    pub(super) async fn during<T>(
+    pub(crate) async fn during<T>(
         &self,
         is_change: bool,
         work: impl Future<Output = Result<T>>,

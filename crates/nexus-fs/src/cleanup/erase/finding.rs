@@ -88,6 +88,20 @@ impl Found {
         Ok(found)
     }
 
+    /// Selects some files, whether or not they exist. Each may come with its present path.
+    pub(super) async fn exactly(
+        view: View<'_>,
+        files: BTreeMap<u64, Option<String>>,
+    ) -> Result<Self> {
+        let (mut found, mut candidates) = (Self::default(), Vec::new());
+        for (ino, path) in files {
+            let path = path.unwrap_or_else(|| format!("inode {ino}"));
+            candidates.push((ino, path, true));
+        }
+        found.choose(view, candidates, None).await?;
+        Ok(found)
+    }
+
     /// Selects the inodes to erase. Each candidate is an inode, a path that it had, and whether it
     /// still had that path at the last revision searched.
     async fn choose(

@@ -9,6 +9,7 @@ use nexus_api::EraseReport;
 use nexus_kernel::{Durability, Error, Op, Result, Revision};
 use nexus_tree::Compiled;
 
+use super::across_sites::Notice;
 use super::across_zones::{EraseScope, never_existed};
 use super::finding::{Found, Named, names_in, states};
 use super::{Erased, Erasure, all, copies, is_open};
@@ -28,7 +29,7 @@ use crate::{keys, path};
 /// The name of this operation in the operation log.
 const OPERATION: &str = "erase";
 /// The maximum number of inodes emptied in one commit.
-const BATCH: usize = 256;
+pub(super) const BATCH: usize = 256;
 
 /// What [`Session::erase_tree`] erased, or would erase.
 #[derive(Clone, Debug)]
@@ -90,6 +91,18 @@ impl Session {
             if !dry_run {
                 self.refuse_agent("erase a path")?;
             }
+            let lock = match dry_run {
+                true => None,
+                false => self.lock_out_other_sites().await?,
+            };
+            let notice = |paths: &[String]| {
+                lock.is_some().then(|| Notice {
+                    paths: paths.to_vec(),
+                    kept: kept.iter().copied().collect(),
+                    inodes: Vec::new(),
+                    time: self.now().0,
+                })
+            };
             let view = self.zone.view(At::Latest).await?;
             let mut found = self.find_to_erase(scope, kept).await?;
             let mut revision = self.zone.revision().await?;
@@ -97,13 +110,15 @@ impl Session {
                 EraseScope::Path(path) if found.top.is_none() => return Err(never_existed(path)),
                 EraseScope::Path(path) if !dry_run => {
                     let paths = std::slice::from_ref(path);
-                    revision = self.remove_to_erase(paths, found.top.as_ref()).await?;
+                    revision = self
+                        .remove_to_erase(paths, found.top.as_ref(), notice(paths))
+                        .await?;
                     // Other writers may have added files before the removal.
                     found = Found::at(view, path, Revision(revision.0 - 1), kept).await?;
                 }
                 EraseScope::Entries(path) if !dry_run => {
                     for paths in removable_in(view, path).await?.chunks(BATCH) {
-                        revision = self.remove_to_erase(paths, None).await?;
+                        revision = self.remove_to_erase(paths, None, notice(paths)).await?;
                     }
                     found = Found::at(view, path, revision, kept).await?;
                 }
@@ -156,7 +171,12 @@ impl Session {
 
     /// Removes the paths and records the erasure in the operation log. A path that no longer exists is
     /// recorded as the removal of `last`.
-    async fn remove_to_erase(&self, paths: &[String], last: Option<&Named>) -> Result<Revision> {
+    pub(super) async fn remove_to_erase(
+        &self,
+        paths: &[String],
+        last: Option<&Named>,
+        notice: Option<Notice>,
+    ) -> Result<Revision> {
         'attempts: for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt);
             for path in paths {
@@ -182,6 +202,9 @@ impl Session {
                     tx.note(kind, path, top.dentry.ino, top.parent).file_kind = top.dentry.kind;
                 }
             }
+            if let Some(notice) = &notice {
+                tx.also(notice.write());
+            }
             // A transaction without any operation is not committed.
             tx.also(Op::Delete(keys::ROOM.into()));
             tx.as_operation(OPERATION, Vec::new());
@@ -192,7 +215,7 @@ impl Session {
         Err(contended().with("path", &paths[0]))
     }
 
-    async fn empty_all(&self, found: &Found) -> Result<()> {
+    pub(super) async fn empty_all(&self, found: &Found) -> Result<()> {
         let inodes: Vec<u64> = found.files.keys().chain(&found.others).copied().collect();
         for batch in inodes.chunks(BATCH) {
             let mut rest = Parts::new(batch);
@@ -292,7 +315,11 @@ async fn drop_metadata(tx: &mut Tx<'_>, ino: u64) -> Result<()> {
 }
 
 /// Summarises the contents of the files, and lists the other files that hold the same contents.
-async fn describe(view: View<'_>, found: &Found, revision: Revision) -> Result<TreeErasure> {
+pub(super) async fn describe(
+    view: View<'_>,
+    found: &Found,
+    revision: Revision,
+) -> Result<TreeErasure> {
     let (mut report, mut contents) = (EraseReport::default(), HashSet::<Etag>::new());
     let (mut since, mut stored) = (i64::MAX, Dependencies::default());
     for ino in found.files.keys() {

@@ -123,7 +123,8 @@ impl Session {
         stored: &LockRows,
         place: Option<&QueuePlace>,
     ) -> Result<Option<Lease>> {
-        let record = self.lock_record(options, claim.now, options.ttl);
+        let mut record = self.lock_record(options, claim.now, options.ttl);
+        record.term = self.lock_term(0).await?;
         let mut change = LockCommit::new();
         for row in expired(&stored.leases, claim.now, None) {
             change.end_lease(ChangeKind::LockExpire, target, row);

@@ -41,7 +41,7 @@ impl Session {
             let mut row = self.own_lease(&target, token).await?;
             let until = self.zone.now().plus_nanos(nanos(ttl));
             row.record.until = until.max(row.until()).0;
-            let key = lease_key(&target.lock, token);
+            let key = lease_key(&target.lock, row.stamp);
             let mut change = LockCommit::new();
             change
                 .guards
@@ -71,7 +71,7 @@ impl Session {
         for _ in 0..ATTEMPTS_MAX {
             let row = self.own_lease(&target, token).await?;
             let mut change = LockCommit::new();
-            change.remove(lease_key(&target.lock, token), &row);
+            change.remove(lease_key(&target.lock, row.stamp), &row);
             if let Some(revision) = change.commit(self, durability).await? {
                 self.zone.locks.waiting.wake_first(&target.lock);
                 return Ok(revision);
@@ -97,7 +97,7 @@ impl Session {
         for _ in 0..ATTEMPTS_MAX {
             let stored = self.zone.lock_rows(&target.lock).await?;
             let now = self.zone.now();
-            let meant = |row: &&Row| token.is_none_or(|token| row.stamp == token);
+            let meant = |row: &&Row| token.is_none_or(|token| row.token() == token);
             let ended: Vec<_> = stored.leases.iter().filter(meant).collect();
             if ended.is_empty() {
                 return Err(nobody_holds(&target));

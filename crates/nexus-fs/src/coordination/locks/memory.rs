@@ -12,4 +12,6 @@ pub(crate) struct LocksInMemory {
     pub(super) acquiring: KeyLocks,
     pub(super) floors: Floors,
     pub(super) waiting: Waiting,
+    /// The [term](super::terms) of new leases, once it has been read.
+    pub(super) term: tokio::sync::Mutex<Option<u32>>,
 }

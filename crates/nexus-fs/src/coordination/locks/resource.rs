@@ -2,13 +2,48 @@
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use super::LOCK_NAME_BYTES_MAX;
 use crate::caller::Caller;
 use crate::keys;
 use crate::path;
+use crate::session::Session;
 use crate::types::{At, Ino};
+
+/// Follows an inode number that belongs to the home site of an eventual zone.
+const OF_HOME: &str = "@home";
+
+#[compile_once]
+impl Session {
+    /// Returns a resource as the zone's home site understands it. An inode of this site becomes its
+    /// path.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for a malformed resource, and `NotFound` or `PermissionDenied` for an inode
+    /// that the caller cannot see.
+    #[doc(hidden)]
+    pub async fn resource_for_home(&self, resource: &str) -> Result<String> {
+        match parse(resource)? {
+            Named::Inode(ino) if !resource.ends_with(OF_HOME) => {
+                Ok(self.caller.permit_inode(Action::Stat, ino).await?.0)
+            }
+            _ => Ok(resource.to_owned()),
+        }
+    }
+}
+
+impl Session {
+    /// Marks a resource that the zone's home site has returned, if it is an inode.
+    #[doc(hidden)]
+    pub fn mark_resource_of_home(resource: &mut String) {
+        if resource.starts_with("ino:") {
+            resource.push_str(OF_HOME);
+        }
+    }
+}
 
 /// The resolved resource of a lock.
 #[derive(Clone, Debug)]
@@ -72,7 +107,10 @@ fn parse(resource: &str) -> Result<Named<'_>> {
         return Ok(Named::Path(resource));
     }
     let named = match resource.split_once(':') {
-        Some(("ino", number)) => number.parse().ok().map(|ino| Named::Inode(Ino(ino))),
+        Some(("ino", number)) => {
+            let number = number.strip_suffix(OF_HOME).unwrap_or(number);
+            number.parse().ok().map(|ino| Named::Inode(Ino(ino)))
+        }
         Some(("name", name)) if is_free_name(name) => Some(Named::Free(name)),
         _ => None,
     };

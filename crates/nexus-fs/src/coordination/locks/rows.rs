@@ -16,6 +16,9 @@ use crate::records::{self, unreadable};
 use crate::shared::Shared;
 use crate::tree::Tree;
 
+/// The bits of a token that hold the revision. The term is above them.
+const REVISION_BITS: u32 = 44;
+
 /// A stored lease or queue entry.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct LockRecord {
@@ -38,6 +41,9 @@ pub(crate) struct LockRecord {
     /// When the row expires.
     #[prost(sfixed64, tag = "7")]
     pub until: i64,
+    /// The [term](super::terms) in which the lease was granted.
+    #[prost(uint32, tag = "8")]
+    pub term: u32,
 }
 
 impl LockRecord {
@@ -81,7 +87,7 @@ pub(crate) fn check_row(key: &[u8], value: &Bytes) -> Result<(), &'static str> {
 /// One row, decoded.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Row {
-    /// The revision of the commit that created the row. For a lease, this is its token.
+    /// The revision of the commit that created the row.
     pub stamp: u64,
     /// The revision of the commit that last wrote the row.
     pub revision: Revision,
@@ -98,6 +104,10 @@ impl Row {
             mode: record.mode()?,
             record,
         })
+    }
+
+    pub(super) fn token(&self) -> u64 {
+        (u64::from(self.record.term) << REVISION_BITS) | self.stamp
     }
 
     pub(super) fn until(&self) -> Timestamp {
@@ -158,13 +168,14 @@ impl Shared {
 
 /// Reads one lease with a single lookup.
 pub(super) async fn read_lease(tree: &Tree, lock: &[u8], token: u64) -> Result<Option<Row>> {
-    let key = lease_key(lock, token);
+    let key = lease_key(lock, token % (1 << REVISION_BITS));
     let found = tree.metastore.get(&key, Freshness::Linearizable).await?;
-    found.map(|value| Row::read(&key, value)).transpose()
+    let row = found.map(|value| Row::read(&key, value)).transpose()?;
+    Ok(row.filter(|row| row.token() == token))
 }
 
-pub(super) fn lease_key(lock: &[u8], token: u64) -> Bytes {
-    keys::stamped(&keys::lock_leases(lock), Revision(token))
+pub(super) fn lease_key(lock: &[u8], stamp: u64) -> Bytes {
+    keys::stamped(&keys::lock_leases(lock), Revision(stamp))
 }
 
 pub(super) fn place_key(lock: &[u8], place: u64) -> Bytes {

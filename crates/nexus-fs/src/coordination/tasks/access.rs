@@ -185,17 +185,6 @@ impl Session {
             .map(drop)
     }
 
-    /// Refuses new work in an eventual zone, where a lease would not exclude workers at other sites.
-    pub(super) async fn check_not_eventual(&self) -> Result<()> {
-        // Only an eventual zone holds its history for other sites.
-        match self.zone.held_since().await? {
-            None => Ok(()),
-            Some(_) => Err(Error::unsupported(
-                "an eventual zone cannot ensure that a task is done once; put the queue in a strong zone",
-            )),
-        }
-    }
-
     pub(super) fn leads_into_store(&self, chain: &[u64]) -> bool {
         let stores = self.zone.external();
         stores.is_some_and(|stores| chain.iter().any(|ino| stores.holds(*ino)))

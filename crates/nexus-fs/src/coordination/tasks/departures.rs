@@ -13,6 +13,9 @@ use crate::keys::next_key;
 use crate::session::Session;
 use crate::steps::ATTEMPTS_MAX;
 
+/// Returns what an unfinished task becomes at a time, or `None` if it stays as it is.
+type Change<'a> = &'a (dyn Fn(&Record, i64) -> Option<Record> + Sync);
+
 #[compile_once]
 impl Session {
     /// Cancels the unfinished tasks that `actors` submitted, and returns those that they are working
@@ -24,24 +27,34 @@ impl Session {
     #[doc(hidden)]
     pub async fn end_tasks_of(&self, actors: &BTreeSet<String>, dry_run: bool) -> Result<usize> {
         self.caller.administer().await?;
+        let change = |task: &Record, now: i64| without(actors, task, now);
+        self.change_unfinished_tasks(&change, dry_run).await
+    }
+
+    /// Returns the number of tasks that `change` concerns.
+    pub(super) async fn change_unfinished_tasks(
+        &self,
+        change: Change<'_>,
+        dry_run: bool,
+    ) -> Result<usize> {
         let (mut count, mut after) = (0, 0);
         while let Some((directory, _)) = rows::next_queue(&self.zone, after).await? {
             after = directory;
             for state in [Waiting, Running] {
                 let index = rows::index(directory, Some(state));
                 count += self
-                    .end_indexed_tasks(directory, index, actors, dry_run)
+                    .change_indexed_tasks(directory, index, change, dry_run)
                     .await?;
             }
         }
         Ok(count)
     }
 
-    async fn end_indexed_tasks(
+    async fn change_indexed_tasks(
         &self,
         directory: u64,
         mut rest: KeyRange,
-        actors: &BTreeSet<String>,
+        change: Change<'_>,
         dry_run: bool,
     ) -> Result<usize> {
         let (queue, mut count, mut conflicts) = (self.zone.queues.get(directory), 0, 0);
@@ -56,7 +69,7 @@ impl Session {
             };
             let mut edit = Edit::new(directory);
             for old in rows::read_indexed(&self.zone, directory, &index).await? {
-                if let Some(task) = without(actors, &old.record, self.now().0) {
+                if let Some(task) = change(&old.record, self.now().0) {
                     edit.replace(&old, &task);
                 }
             }

@@ -43,7 +43,7 @@ impl Session {
     /// # Errors
     ///
     /// `PermissionDenied` unless the caller is a submitter of the queue, `InvalidArgument` if the
-    /// key belongs to a different task, `LimitExceeded`, and `Unsupported` in an eventual zone.
+    /// key belongs to a different task, and `LimitExceeded`.
     pub async fn submit_task(&self, request: SubmitTask) -> Result<Task> {
         let (queue, mut tasks) = self.submit_all(vec![request]).await?;
         let (task, payload) = tasks.remove(0);
@@ -70,7 +70,6 @@ impl Session {
             ));
         }
         let access = self.open_queue(&requests[0].queue, Role::Submitter).await?;
-        self.check_not_eventual().await?;
         let (tasks, directory) = (self.new_tasks(requests).await?, access.queue.directory);
         let ids: Vec<_> = tasks.iter().map(|(task, _)| task.id.clone()).collect();
         for _ in 0..ATTEMPTS_MAX {

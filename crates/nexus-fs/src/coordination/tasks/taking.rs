@@ -29,8 +29,7 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` unless the caller is a worker of the queue, and `Unsupported` in an
-    /// eventual zone.
+    /// `PermissionDenied` unless the caller is a worker of the queue.
     ///
     /// # Cancel safety
     ///
@@ -41,7 +40,6 @@ impl Session {
         let until = limits::end_of_wait(request.wait_ms)?;
         loop {
             let access = self.open_queue(&request.queue, Role::Worker).await?;
-            self.check_not_eventual().await?;
             let arrived = access.queue.work_arrived.notified();
             let expiry = self.expire_task_leases(&access.queue).await?;
             let task = self.take_task(&access, &capabilities, lease_ms).await?;

@@ -77,7 +77,8 @@ impl Identity<'_> {
         let (ino, filled) = (new.entry.ino, new.since);
         let came_from = self.state_at(ino, before(filled)).await?;
         let is_named_after = |state: &State| {
-            state.record.parent == old.name.0 && state.record.name.contains(&old.name.1)
+            state.record.parent == old.name.0
+                && super::backups::is_named_after(&state.record.name, &old.name.1)
         };
         let is_undo = self.is_undo(filled).await?;
         let is_own = match is_undo {

@@ -13,14 +13,19 @@ use crate::tree::Tree;
 use crate::types::Ino;
 use crate::view::View;
 
-pub(crate) const GIT_INDEX: &str = "index";
-pub(crate) const GIT_OBJECTS: &str = "objects";
+/// The file that names the current branch.
+pub const GIT_HEAD: &str = "HEAD";
+/// The file that lists what is staged.
+pub const GIT_INDEX: &str = "index";
+/// The directory of commits, trees and contents.
+pub const GIT_OBJECTS: &str = "objects";
 /// The entries by which git itself recognises its directory, and whether they are directories.
-const GIT_LAYOUT: [(&str, bool); 3] = [("HEAD", false), (GIT_OBJECTS, true), ("refs", true)];
-const INDEX_BYTES_MAX: u64 = 64 << 20;
+pub const GIT_LAYOUT: [(&str, bool); 3] = [(GIT_HEAD, false), (GIT_OBJECTS, true), ("refs", true)];
+/// A larger index is not read.
+pub const INDEX_BYTES_MAX: u64 = 64 << 20;
 
 /// The size of every SQLite database is a multiple of this.
-pub(crate) const PAGE_BYTES_MIN: u64 = 512;
+pub const PAGE_BYTES_MIN: u64 = 512;
 
 /// What a directory lies in.
 #[derive(Clone, Copy, Default)]
@@ -136,7 +141,8 @@ pub(crate) async fn has_same_entries(tree: &Tree, states: [&InodeRecord; 2]) -> 
 
 /// Returns the mode of each entry of an index, and its hash, flags and path. This reads versions 2
 /// and 3 with SHA-1, as gitformat-index(5) describes them.
-fn staged(index: &[u8]) -> Option<Vec<[&[u8]; 2]>> {
+#[must_use]
+pub fn staged(index: &[u8]) -> Option<Vec<[&[u8]; 2]>> {
     const EXTENDED: u16 = 0x4000;
     const LENGTH: u16 = 0x0fff;
     let [2 | 3, rest @ ..] = index.strip_prefix(b"DIRC\0\0\0")? else {

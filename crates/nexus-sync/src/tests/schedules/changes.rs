@@ -14,7 +14,7 @@ impl World {
             .for_each(|fact| _ = self.owed.remove(fact));
     }
 
-    fn remove(&mut self, at: usize, disk: &mut Disk, top: &str) {
+    pub(super) fn remove(&mut self, at: usize, disk: &mut Disk, top: &str) {
         let paths: Vec<String> = disk
             .tree()
             .rev()
@@ -26,6 +26,7 @@ impl World {
                 self.forgive(&path, &content);
                 self.sites[at].deleted.push((path.clone(), content));
             }
+            disk.handle.take_if(|it| *it == path);
             disk.set(&path, None);
         }
     }
@@ -86,11 +87,24 @@ impl World {
         }
     }
 
-    fn rename(&mut self, at: usize, disk: &mut Disk, from: &str, to: &str) {
+    pub(super) fn rename(&mut self, at: usize, disk: &mut Disk, from: &str, to: &str) {
         disk.revision += 1;
         disk.rename(from, to);
         self.renewed.extend([from, to].map(str::to_owned));
         commit(at, disk, to, Some(from));
+    }
+
+    /// Writes through the open file, wherever that is by now, or opens one. Returns whether it wrote.
+    fn use_handle(&mut self, at: usize, disk: &mut Disk, path: &str) -> bool {
+        let is_file = |path: &str| disk.get(path).is_some_and(|it| it.value.kind == FILE);
+        let Some(open) = disk.handle.clone().filter(|it| is_file(it)) else {
+            disk.handle = is_file(path).then(|| path.to_owned());
+            self.renewed.extend(disk.handle.clone());
+            return false;
+        };
+        self.write(disk, &open, disk.get(&open).map(|it| it.value.etag.clone()));
+        commit(at, disk, &open, None);
+        true
     }
 
     /// Makes one commit as a user, which the engine notices only later.
@@ -98,6 +112,9 @@ impl World {
         let (disk, path) = (self.sites[at].disk.clone(), self.random.path());
         let disk = &mut *disk.lock();
         (disk.revision, disk.now) = (disk.revision + 1, disk.now + 1_000);
+        if self.has_renames && self.random.below(4) == 0 && self.use_handle(at, disk, path) {
+            return;
+        }
         // A file in the way is changed instead.
         let path = ancestors(path)
             .into_iter()
@@ -144,7 +161,7 @@ impl World {
 }
 
 /// Logs the current revision as a change of `path`, which is a rename if it has a `former` path.
-fn commit(at: usize, disk: &mut Disk, path: &str, former: Option<&str>) {
+pub(super) fn commit(at: usize, disk: &mut Disk, path: &str, former: Option<&str>) {
     disk.commits.push(LocalCommit {
         revision: disk.revision,
         time: disk.now,

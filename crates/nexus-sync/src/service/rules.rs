@@ -1,0 +1,184 @@
+//! Turns the local changes of credentials, hooks and quotas into rules, and applies those of other sites.
+//!
+//! A change is found by comparing what is stored with what was last seen. It therefore does not matter which
+//! request or task made it, or whether the node crashed right afterwards.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_federation::mechanisms::{RuleKeeper, RuleKind};
+use nexus_kernel::{Kind, Result, Revision};
+use nexus_service_api::helpers::none_if;
+use tokio::time::sleep;
+
+use super::quotas::Directories;
+use super::rulebook::{Book, Kept};
+use super::{Site, not_eventual};
+use crate::messages::SharedRule;
+use crate::store::Store;
+
+/// Each kind has its own task, so a slow erasure delays no revocation.
+pub(super) const KINDS: [RuleKind; 4] = [
+    RuleKind::Revocation,
+    RuleKind::Hook,
+    RuleKind::Quota,
+    RuleKind::Erasure,
+];
+/// The local state is compared this long after a commit, and this often without one.
+const AFTER_COMMIT: Duration = Duration::from_millis(500);
+const WHILE_IDLE: Duration = Duration::from_secs(10);
+
+/// Values by their local names. `None` stands for one that has ended.
+type Values = BTreeMap<String, Option<Bytes>>;
+
+/// What a comparison with the local state has found.
+#[derive(Default)]
+struct Changes {
+    seen: Vec<(String, Option<Bytes>)>,
+    /// Those of them that the other sites must hear of.
+    news: Vec<(String, Option<Bytes>)>,
+}
+
+impl Book {
+    /// What a site has when it first looks stays local, except that a revoked key may still work elsewhere.
+    /// Credentials that are created later exist at one site only, and are never watched.
+    fn changes(&self, kind: RuleKind, mut present: Values, applied: &Values) -> Changes {
+        let (number, mut changes) = (kind as u32, Changes::default());
+        let is_first = !self.position.watched.contains(&number);
+        let mut note = |name: String, value: Option<Bytes>, is_news: bool| {
+            if is_news && applied.get(&name) != Some(&value) {
+                changes.news.push((name.clone(), value.clone()));
+            }
+            changes.seen.push((name, value));
+        };
+        let watched = (number, String::new())..(number + 1, String::new());
+        for ((_, name), old) in self.seen.range(watched) {
+            let value = present.remove(name).flatten();
+            if value.as_ref() != Some(old) {
+                note(name.clone(), value, true);
+            }
+        }
+        for (name, value) in present {
+            if is_first {
+                let has_ended = value.is_none();
+                note(name, value, has_ended);
+            } else if kind != RuleKind::Revocation && value.is_some() {
+                note(name, value, true);
+            }
+        }
+        changes
+    }
+}
+
+#[nexus_macros::declare_send]
+impl Site {
+    pub(super) async fn keep_reconciling(self: Arc<Self>, kind: RuleKind) {
+        let (mut link, mut book) = (self.link.clone(), self.rules.book.subscribe());
+        _ = link.wait_for(Option::is_some).await.is_ok();
+        loop {
+            book.mark_unchanged();
+            let revision = Revision(self.store.revision().await.unwrap_or(0));
+            _ = self.reconcile(kind).await;
+            let committed = async {
+                _ = self.store.tree.metastore.changed(revision).await;
+                sleep(AFTER_COMMIT).await;
+            };
+            tokio::select! {
+                _ = book.changed() => {}
+                () = committed => {}
+                () = sleep(WHILE_IDLE) => {}
+            }
+        }
+    }
+
+    /// Publishes the local changes of a kind, and applies the pending rules. The status shows a failure.
+    pub(super) async fn reconcile(&self, kind: RuleKind) -> Result<()> {
+        let _turn = self.reconciling[kind as usize].lock().await;
+        let done = match kind {
+            RuleKind::Erasure => self.reconcile_erasures().await,
+            _ => self.reconcile_values(kind).await,
+        };
+        self.rule_failures.lock()[kind as usize] = done.as_ref().err().map(ToString::to_string);
+        done
+    }
+
+    #[nexus_macros::compile_once]
+    async fn reconcile_values(&self, kind: RuleKind) -> Result<()> {
+        self.notice(kind, &Values::new()).await?;
+        let mut pending = self.rules.read(|book| book.pending(kind));
+        if pending.is_empty() {
+            return Ok(());
+        }
+        let (mut applied, mut directories) = (Values::new(), Directories::default());
+        for kept in &mut pending {
+            let done = self
+                .apply_rule(&kept.rule, &mut applied, &mut directories)
+                .await;
+            kept.record(done);
+        }
+        self.notice(kind, &applied).await?;
+        self.rules.settle(pending).await
+    }
+
+    /// Publishes how the local state has changed, other than by the rules that were just `applied`.
+    async fn notice(&self, kind: RuleKind, applied: &Values) -> Result<()> {
+        let present = match (kind, self.keeper.get()) {
+            (RuleKind::Quota, _) => Some(self.quotas().await?),
+            (RuleKind::Hook, Some(keeper)) => none_if(Kind::Unsupported, keeper.hooks().await)?,
+            (_, Some(keeper)) => Some(keeper.credentials()?),
+            (_, None) => None,
+        };
+        let Some(present) = present else {
+            return Ok(());
+        };
+        let Changes { seen, news } = self.rules.read(|book| book.changes(kind, present, applied));
+        let mut rules = Vec::new();
+        for (name, value) in news {
+            let rule = SharedRule {
+                name,
+                value,
+                ..SharedRule::default()
+            };
+            rules.extend(match kind {
+                RuleKind::Quota => self.name_directory(rule).await?,
+                _ => Some(rule),
+            });
+        }
+        self.rules.publish(kind, rules, seen, None).await
+    }
+
+    fn keeper(&self) -> Result<&Arc<dyn RuleKeeper>> {
+        self.keeper.get().ok_or_else(not_eventual)
+    }
+
+    /// Returns `false` if the rule must wait. Adds the value that it has set to `applied`.
+    async fn apply_rule(
+        &self,
+        rule: &SharedRule,
+        applied: &mut Values,
+        directories: &mut Directories,
+    ) -> Result<bool> {
+        if rule.is(RuleKind::Quota) {
+            return self.apply_quota(rule, applied, directories).await;
+        }
+        let (name, value) = (rule.name.clone(), rule.value.clone());
+        let watched = (rule.kind, name.clone());
+        if rule.is(RuleKind::Hook) {
+            self.keeper()?.receive_hook(&name, value).await?;
+        } else if self.rules.read(|book| book.seen.contains_key(&watched)) {
+            self.keeper()?.narrow(&name, value).await?;
+        }
+        applied.insert(name, rule.value.clone());
+        Ok(true)
+    }
+}
+
+impl Kept {
+    /// Notes whether the rule has been applied, or why that failed.
+    fn record(&mut self, done: Result<bool>) {
+        self.problem = done.as_ref().err().map(ToString::to_string);
+        self.is_applied = done.unwrap_or(false);
+    }
+}
