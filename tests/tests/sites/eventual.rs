@@ -209,26 +209,27 @@ fn conflicts_are_compared_and_resolved_in_the_console() {
 }
 
 #[test]
-fn a_zone_of_format_12_opens_with_its_conflict() {
-    let (home, sample) = (
-        Home::new(),
-        concat!(env!("CARGO_MANIFEST_DIR"), "/samples/zone-format-12.tar.gz"),
-    );
-    run(Command::new("tar")
-        .args(["-xzf", sample, "-C"])
-        .arg(home.folder()));
-    home.knows_admin_key(
-        std::fs::read_to_string(home.folder().join("admin-key"))
-            .unwrap()
-            .trim(),
-    );
-    let node = home.start();
-    assert_eq!(
-        ok(&node.cli(), "conflicts").lines().next(),
-        Some("/team/f.txt")
-    );
-    ok(&node.cli(), "conflicts restore /team/f.txt");
-    assert_eq!(ok(&node.cli(), "cat /team/f.txt"), "loser");
+fn stored_zones_open_with_their_conflicts() {
+    for (sample, conflict, loser) in [
+        ("zone-format-12", "/team/f.txt", "/team/f.txt"),
+        (
+            "eventual-records-2",
+            "/team/.git/HEAD",
+            "/team/.git/refs/heads/topic",
+        ),
+    ] {
+        let home = Home::new();
+        let sample = format!("{}/samples/{sample}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        run(Command::new("tar")
+            .args(["-xzf", &sample, "-C"])
+            .arg(home.folder()));
+        let key = std::fs::read_to_string(home.folder().join("admin-key"));
+        home.knows_admin_key(key.unwrap().trim());
+        let node = home.start();
+        assert_eq!(ok(&node.cli(), "conflicts").lines().next(), Some(conflict));
+        ok(&node.cli(), &format!("conflicts restore {conflict}"));
+        assert_eq!(ok(&node.cli(), &format!("cat {loser}")), "loser");
+    }
 }
 
 #[test]

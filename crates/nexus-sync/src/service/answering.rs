@@ -38,6 +38,9 @@ impl Site {
                     "the sites run incompatible versions of Nexus; upgrade the older one",
                 )
             })?;
+        if matches!(question, Question::Pull(_)) {
+            self.agree_on_units(from, request.knows_units).await?;
+        }
         let mut response = Response::default();
         match question {
             Question::Pull(pull) => {
@@ -72,6 +75,27 @@ impl Site {
             }
         }
         Ok(encode(&response))
+    }
+
+    /// Starts units once all sites know them. From then on, a site that does not is refused.
+    async fn agree_on_units(&self, from: SiteId, knows_units: bool) -> Result<()> {
+        self.other(from, |it| it.knows_units = knows_units);
+        let has_units = self.engine.lock().await.has_units();
+        if has_units && !knows_units {
+            return Err(Error::unsupported(
+                "the other sites synchronise repositories and databases as units, which this version \
+                 of Nexus cannot; upgrade this site",
+            ));
+        } else if !has_units && knows_units {
+            let sites = self.other_sites().await?;
+            if sites
+                .iter()
+                .all(|site| self.other(site.id, |it| it.knows_units))
+            {
+                self.scan().await.start_units().await?;
+            }
+        }
+        Ok(())
     }
 
     async fn updates(&self, from: SiteId, pull: Pull) -> Result<Response> {
