@@ -18,6 +18,29 @@ use tokio::time::timeout;
 use crate::ServedZone;
 use crate::member::HOLD_MAX;
 
+/// `current` returns the zone's numbering, and whether its mode is being changed. A client must not
+/// learn the numbering during the change, when the former copy may still answer.
+pub(crate) fn check_numbering(
+    request_id: Option<&str>,
+    current: impl FnOnce() -> Option<(u64, bool)>,
+) -> Result<()> {
+    let Some(known) = request_id.and_then(nexus_client::numbering_of) else {
+        return Ok(());
+    };
+    match current().filter(|(current, _)| *current > known) {
+        None => Ok(()),
+        Some((_, true)) => Err(nexus_kernel::Error::unavailable(
+            "this site's copy of the zone is being replaced; try again",
+        )
+        .with(nexus_service_api::RETRY_AFTER_MS, 500)),
+        Some((current, false)) => Err(nexus_kernel::Error::conflict(
+            "this site's copy of the zone was replaced, so its files have other inode numbers; open \
+             them again by path",
+        )
+        .with(nexus_client::NUMBERING, current)),
+    }
+}
+
 /// The warnings name this many sites and failures, so that they fit into a header.
 const SITES_NAMED_MAX: usize = 16;
 const FAILURES_NAMED_MAX: usize = 2;
@@ -186,6 +209,24 @@ impl ServedZone {
         let state = root.services.federation.as_ref();
         state.is_some_and(|it| it.is_changing_mode(zone))
             || member.is_some_and(|it| it.is_frozen(zone))
+    }
+
+    /// Refuses a request that knows the inode numbers of a replaced copy of another zone. Call this
+    /// after any wait for the zone's mode.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` during the replacement, and `Conflict` after it.
+    #[doc(hidden)]
+    pub fn check_numbering(&self, zone: &str, request_id: Option<&str>) -> Result<()> {
+        if let Some(member) = &self.services.member {
+            return member.check_numbering(zone, request_id);
+        }
+        check_numbering(request_id, || {
+            let root = self.root_or_self();
+            let current = root.services.zones.as_ref()?.numbering(zone)?;
+            Some((current, self.is_changing_mode(zone)))
+        })
     }
 
     /// Waits for a limited time until the mode of another zone is no longer being changed.

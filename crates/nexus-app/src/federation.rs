@@ -387,8 +387,8 @@ impl Node for Neighbours {
         Box::new(move || zone.upgrade()?.site().ok())
     }
 
-    fn has_fuse_mounts(&self) -> bool {
-        !self.zone.handles.lockers.is_empty()
+    fn check_numbering(&self, zone: &str, request_id: Option<&str>) -> Result<()> {
+        self.zone.check_numbering(zone, request_id)
     }
 
     async fn close_files(&self) {

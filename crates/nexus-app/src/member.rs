@@ -285,6 +285,20 @@ impl MemberZones {
         self.has_entry(name, |it| it.zone.is_frozen)
     }
 
+    /// Works like [`ServedZone::check_numbering`](crate::ServedZone::check_numbering).
+    ///
+    /// # Errors
+    ///
+    /// The same.
+    #[doc(hidden)]
+    pub fn check_numbering(&self, name: &str, request_id: Option<&str>) -> Result<()> {
+        crate::consistency::check_numbering(request_id, || {
+            let table = self.table.borrow();
+            let zone = &table.find(name)?.zone;
+            Some((zone.numbering?, zone.is_frozen))
+        })
+    }
+
     /// Returns whether the other sites of a zone have removed this cluster.
     pub(crate) fn is_site_removed(&self, name: &str) -> bool {
         self.has_entry(name, |it| it.zone.is_site_removed)

@@ -8,13 +8,11 @@ use nexus_federation::mechanisms::RuleKeeper;
 use nexus_fs::TreeErasure;
 use nexus_kernel::Result;
 use nexus_service_api::Context;
+use nexus_services::identity::LINK_CREDENTIAL;
 
 use crate::errors::stopping;
 use crate::operations::erase_derived;
 use crate::{ServedZone, WeakZone};
-
-/// Precedes the id of a link in the name of a credential.
-const LINK: &str = "link/";
 
 pub(crate) struct ZoneRules(pub WeakZone);
 
@@ -30,14 +28,14 @@ impl RuleKeeper for ZoneRules {
         let zone = self.zone()?;
         let mut all = zone.services.people()?.credential_limits();
         for id in zone.services.links()?.ids() {
-            all.insert(format!("{LINK}{id}"), Some(Bytes::new()));
+            all.insert(format!("{LINK_CREDENTIAL}{id}"), Some(Bytes::new()));
         }
         Ok(all)
     }
 
     async fn narrow(&self, name: &str, limits: Option<Bytes>) -> Result<()> {
         let zone = self.zone()?;
-        match name.strip_prefix(LINK) {
+        match name.strip_prefix(LINK_CREDENTIAL) {
             Some(id) if limits.is_none() => zone.services.links()?.end(id).await,
             _ => {
                 zone.services
@@ -50,13 +48,8 @@ impl RuleKeeper for ZoneRules {
 
     async fn hooks(&self) -> Result<BTreeMap<String, Option<Bytes>>> {
         let zone = self.zone()?;
-        let (hooks, mut all) = (&zone.services.automation()?.hooks, BTreeMap::new());
-        for hook in hooks.list(&zone.files(Context::system())).await? {
-            if let Some(definition) = hooks.shared_definition(&hook.name).await? {
-                all.insert(hook.name, Some(definition));
-            }
-        }
-        Ok(all)
+        let all = zone.services.automation()?.hooks.shared_definitions().await;
+        Ok(all.into_iter().map(|it| (it.0, Some(it.1))).collect())
     }
 
     async fn receive_hook(&self, name: &str, definition: Option<Bytes>) -> Result<()> {

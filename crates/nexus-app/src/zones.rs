@@ -383,6 +383,10 @@ impl Zones {
         Ok(())
     }
 
+    pub(crate) fn numbering(&self, name: &str) -> Option<u64> {
+        self.list.find(name).ok()?.numbering
+    }
+
     /// See [`Node::publish_freeze`](nexus_federation::Node::publish_freeze).
     pub(crate) async fn publish_freeze(
         &self,

@@ -92,6 +92,8 @@ pub(crate) enum Performed {
 enum ToRoot {
     /// Returns the digests that this site has approved.
     Digests,
+    /// Returns the ids of the zone's other sites.
+    OtherSites,
     /// Performs a job at this site if it has approved the digest, and otherwise at one of `others`.
     Perform {
         digest: String,
@@ -200,7 +202,7 @@ impl Sites {
     }
 
     #[compile_once]
-    pub(crate) async fn approved_here(&self) -> Result<Arc<BTreeSet<String>>> {
+    async fn approved_here(&self) -> Result<Arc<BTreeSet<String>>> {
         let known = self.own.borrow().clone();
         match known {
             Some(own) => Ok(own),
@@ -240,8 +242,22 @@ impl Sites {
             .collect()
     }
 
-    pub(crate) async fn is_approved(&self, digest: &str) -> Result<bool> {
+    async fn is_approved(&self, digest: &str) -> Result<bool> {
         Ok(!self.approvers(digest).is_empty() || self.approved_here().await?.contains(digest))
+    }
+
+    /// Disregards the announcements of sites that have left or were removed.
+    #[compile_once]
+    pub(crate) async fn is_still_approved(&self, digest: &str) -> Result<bool> {
+        if self.approved_here().await?.contains(digest) {
+            return Ok(true);
+        }
+        let approvers = self.approvers(digest);
+        if approvers.is_empty() {
+            return Ok(false);
+        }
+        let others: Vec<u64> = self.ask_root(ToRoot::OtherSites).await?;
+        Ok(others.iter().any(|site| approvers.contains(site)))
     }
 
     pub(crate) async fn until_approved(&self, digest: &str) -> Result<()> {

@@ -163,6 +163,7 @@ impl Workflows {
             address: trigger.hash,
             signing_salt: trigger.salt,
             shared_at: self.context.means.is_confined.then(|| self.context.now()),
+            has_displaced: false,
             borders: Some(definition.borders(&self.context, files).await?),
         };
         let old = self.catalog.rows.get(&path);

@@ -49,6 +49,7 @@ mod history;
 mod import;
 mod inodes;
 mod locks;
+mod numbering;
 mod options;
 mod paging;
 mod reads;
@@ -91,6 +92,8 @@ pub use nexus_api::{
 };
 pub use nexus_kernel::{ByteStream, Durability, Error, Kind, Outcome, Result, Revision, Timestamp};
 pub use nexus_proto::OPEN_AHEAD_MAX;
+#[doc(hidden)]
+pub use numbering::{NUMBERING, numbering_of};
 pub use options::{
     EditOptions, GlobQuery, GrepQuery, KeyUpdate, LineageQuery, ListOptions, LockQuery, LogQuery,
     NewKeyOptions, ReadOptions, RemoveOptions, SetAttributes, SnapshotQuery, SnapshotUpdate,

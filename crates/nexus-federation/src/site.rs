@@ -214,9 +214,13 @@ pub trait Node: Send + Sync + 'static {
     /// Saves and closes the files that clients have open in that zone.
     async fn close_files(&self) {}
 
-    /// Returns whether a FUSE mount has used that zone lately.
-    fn has_fuse_mounts(&self) -> bool {
-        false
+    /// Refuses a request that knows the inode numbers of a replaced copy of a zone.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` during the replacement, and `Conflict` after it.
+    fn check_numbering(&self, _zone: &str, _request_id: Option<&str>) -> Result<()> {
+        Ok(())
     }
 
     /// Returns whether the mode of a zone is being changed.

@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::volume::Volume;
-use crate::zones::{Evidence, Place};
+use crate::zones::{Evidence, Place, new_numbering};
 
 /// The maximum number of queued invalidations.
 const QUEUED_MAX: usize = 1024;
@@ -144,6 +144,9 @@ async fn watch(
     while let Err(error) = follow(&*volume, &news, &told, &mut after).await {
         if error.fact("mount_ended").is_some() {
             return;
+        }
+        if let Some(numbering) = new_numbering(&error) {
+            return news.place.reopen(numbering);
         }
         // The changes before that are gone, and what the kernel cached from them expires by itself.
         after = oldest_readable(&error).map_or(after, |oldest| oldest.max(after));

@@ -161,6 +161,13 @@ pub trait Volume: Send + Sync + 'static {
         stream::empty().boxed()
     }
 
+    /// Identifies the copy of the zone whose inode numbers the volume uses. Once that copy is replaced,
+    /// all calls fail, and name a higher value in the fact `numbering`.
+    #[doc(hidden)]
+    fn numbering(&self) -> u64 {
+        0
+    }
+
     /// Returns the way to the conflicts in this zone and in those that are mounted in it.
     #[doc(hidden)]
     fn conflicts(&self) -> Option<Arc<dyn Conflicts>> {

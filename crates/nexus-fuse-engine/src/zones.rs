@@ -22,7 +22,7 @@ use crate::volume::{Caller, Name, Volume, VolumeFile, different_zones};
 
 use file::{MovableFile, Opened};
 use table::{Entered, Table, ZoneId};
-pub(crate) use table::{Evidence, Place};
+pub(crate) use table::{Evidence, Place, new_numbering};
 
 mod file;
 mod renaming;
@@ -102,7 +102,8 @@ impl WithZones {
         }
     }
 
-    /// Makes a request, and repeats it if it failed because one of its inodes has changed zones.
+    /// Makes a request, and repeats it if it failed because one of its inodes has changed zones, or its
+    /// zone was replaced.
     async fn following<T, F, const N: usize>(
         &self,
         inodes: [Ino; N],
@@ -111,12 +112,24 @@ impl WithZones {
     where
         F: Future<Output = Result<T>>,
     {
+        let mut may_reopen = true;
         loop {
             self.table.move_open_files().await;
             self.table.await_arrival(&inodes).await;
             let before = inodes.map(|ino| (ino, self.table.place(ino)));
             let error = match request().await {
                 Err(error) if is_gone(&error) || error.fact("zone_mount").is_some() => error,
+                Err(error) => match new_numbering(&error) {
+                    Some(numbering) if std::mem::take(&mut may_reopen) => {
+                        for (ino, (zone, _)) in before {
+                            for point in zone.into_iter().chain([ino]) {
+                                self.table.close_outdated(point, numbering);
+                            }
+                        }
+                        continue;
+                    }
+                    _ => return Err(error),
+                },
                 result => return result,
             };
             self.table.await_arrival(&inodes).await;
@@ -393,8 +406,9 @@ impl Volume for WithZones {
         zones.retain(|zone| zone.is_changed.load(Ordering::Acquire));
         let volumes = zones.iter().map(|zone| &zone.volume).chain([&self.home]);
         let synced = join_all(volumes.map(|volume| volume.sync())).await;
-        // A zone that is no longer mounted has nothing left that this mount could store.
-        let has_ended = |error: &Error| error.fact("mount_ended").is_some();
+        // A zone that was unmounted or replaced has nothing left that this mount could store.
+        let has_ended =
+            |error: &Error| error.fact("mount_ended").is_some() || new_numbering(error).is_some();
         let mut failed = synced.into_iter().filter_map(Result::err);
         failed.find(|error| !has_ended(error)).map_or(Ok(()), Err)
     }

@@ -230,7 +230,7 @@ impl Coordinator {
                     == (&zone.name, &zone.description, zone.quota, zone.unfinished)
                     && old.storage_quota == zone.storage_quota
                     && old.site == zone.site
-                    && old.is_frozen == zone.is_frozen
+                    && (old.is_frozen, old.numbering) == (zone.is_frozen, zone.numbering)
                     && old.is_site_removed == zone.is_site_removed
                     && (old.holder, old.is_confined) == (zone.holder, zone.is_confined)
             };

@@ -30,12 +30,6 @@ impl Conflicts for RemoteConflicts {
     }
 
     async fn read(&self, conflict: &SiteConflict, offset: u64, length: usize) -> Result<Bytes> {
-        if conflict.version.is_none() {
-            return Err(Error::unsupported(
-                "the losing content is not a version of its path; move it to an unused name in its \
-                 zone, and read it there",
-            ));
-        }
         let options = ReadOptions {
             offset,
             length: Some(length as u64),

@@ -527,6 +527,10 @@ impl Volume for RemoteVolume {
         feed::changes_until(self.client.clone(), after, until)
     }
 
+    fn numbering(&self) -> u64 {
+        nexus_client::numbering_of(&self.shared.request_id).unwrap_or_default()
+    }
+
     fn conflicts(&self) -> Option<Arc<dyn Conflicts>> {
         let id = format!("{}.conflicts", self.shared.request_id);
         let client = self.shared.client.clone().with_header("x-request-id", &id);

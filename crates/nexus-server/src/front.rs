@@ -75,6 +75,9 @@ async fn enter(
     {
         root.await_mode(name).await;
     }
+    if let Some((_, name)) = &other {
+        root.check_numbering(name, given_id(&request))?;
+    }
     let mut consistency = None;
     if let Some(barrier) = &root.services.gate
         && !is_probe(&request)
@@ -101,6 +104,11 @@ async fn enter(
         consistency = level;
     }
     Ok(serve_in_other(&root.common, open, request, consistency).await)
+}
+
+/// Returns the request id that the client has sent.
+pub(crate) fn given_id(request: &Request) -> Option<&str> {
+    request.headers().get("x-request-id")?.to_str().ok()
 }
 
 /// Returns whether a request must wait while the mode of its zone is being changed.

@@ -25,7 +25,6 @@ use crate::rates::Rates;
 use store::KeyStore;
 
 mod agents;
-mod credentials;
 mod delegation;
 mod departures;
 mod directory;
@@ -50,8 +49,6 @@ mod users;
 
 pub use crate::profile::{EntryKind, Profile};
 #[doc(hidden)]
-pub use credentials::{Credentials, ZoneCopy};
-#[doc(hidden)]
 pub use departures::{Identity, Standing};
 pub use directory::{AccountListener, Directory, Entry, EntryChange, Listing};
 pub use in_force::InForce;
@@ -59,6 +56,8 @@ pub use key_logins::{LOGIN_LINK_SECONDS, LoginRequest, LoginSecret, LoginStep};
 pub use oauth::{Consent, OAuth, TokenRequest, Tokens};
 pub use oauth_tokens::is_oauth_token;
 pub use people::{People, Voucher};
+#[doc(hidden)]
+pub use revocations::{LINK_CREDENTIAL, row_of_credential};
 pub use s3_credentials::{S3Holder, zone_of_access_key};
 pub(crate) use secret::random_text;
 pub use secret::zone_of_key;

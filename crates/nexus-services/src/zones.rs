@@ -66,6 +66,9 @@ pub struct ListedZone {
     /// When the zone was last restored, in nanoseconds. It then repeats the departures that it missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<i64>,
+    /// When this site last took another site's copy, and with it other inode numbers, in nanoseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub numbering: Option<u64>,
 }
 
 /// The member of a cluster that holds the site's replica of a zone.
@@ -250,6 +253,7 @@ impl ZoneList {
             is_frozen: false,
             is_site_removed: false,
             restored: None,
+            numbering: None,
         }
     }
 

@@ -1,7 +1,6 @@
 //! The messages between sites, and the checks of what another site sends.
 
 use bytes::Bytes;
-use nexus_federation::mechanisms::RuleKind;
 use nexus_fs::{CONTENT_BYTES_MAX, Etag, PATH_BYTES_MAX};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::check_actor;
@@ -217,9 +216,6 @@ impl Rules {
         for rule in &self.rules {
             if rule.encoded_len() > RULE_BYTES_MAX || !is_usable_clock(rule.clock) {
                 return Err(refused("a malformed rule"));
-            }
-            if rule.kind == RuleKind::Quota as u32 {
-                check_path(&rule.name)?;
             }
         }
         for problem in self

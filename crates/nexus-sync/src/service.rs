@@ -80,6 +80,8 @@ pub(crate) struct Site {
     /// For each kind of rule, the lock that is held while it is reconciled, and why that last failed.
     reconciling: [tokio::sync::Mutex<()>; rules::KINDS.len()],
     rule_failures: Mutex<[Option<String>; rules::KINDS.len()]>,
+    /// For each kind, the number of commits of service rows that it is known to have taken into account.
+    compared: Mutex<[Option<u64>; rules::KINDS.len()]>,
     sites_changed: Notify,
     stopped: CancellationToken,
 }
@@ -178,6 +180,7 @@ impl Site {
             keeper: OnceLock::new(),
             reconciling: Default::default(),
             rule_failures: Mutex::default(),
+            compared: Mutex::default(),
             sites_changed: Notify::new(),
             stopped: CancellationToken::new(),
         })))
@@ -308,6 +311,10 @@ impl Synchroniser for ZoneSync {
         if let Ok(site) = self.site() {
             site.keeper.get_or_init(|| Arc::clone(keeper));
         }
+    }
+
+    fn keeper(&self) -> Result<Arc<dyn RuleKeeper>> {
+        self.keeper.get().cloned().ok_or_else(not_eventual)
     }
 
     fn is_enabled(&self) -> bool {

@@ -96,6 +96,8 @@ pub struct Counters {
     pub retries: AtomicU64,
     /// The number of commits that may have moved an existing inode.
     pub moves: AtomicU64,
+    /// The number of commits that may have changed service rows.
+    pub service_commits: AtomicU64,
 }
 
 /// The storage format of a new zone.

@@ -1,13 +1,14 @@
 //! What somebody who uses only a mount sees of the other sites of an eventual zone.
 
 use std::fs::{self, File};
+use std::io::Write;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 use nexus_tests::Sites;
 
 use super::remote::{Remote, eventually};
-use crate::sharing::{ok, refused};
+use crate::sharing::ok;
 
 const LINK: &str = "NEXUS-CONFLICTS";
 
@@ -88,6 +89,27 @@ fn mounts_show_conflicts_and_follow_renames() {
         eventually("the end of the link", || !has_link(root));
     }
 
-    refused(&sites.cli(0), "zones consistency team strong", "FUSE mount");
+    // The second site's copy is replaced under its mount.
+    let docs = roots[1].join("team/docs");
+    let mut old = File::options()
+        .append(true)
+        .open(docs.join("won.md"))
+        .unwrap();
+    ok(&sites.cli(0), "zones consistency team strong");
+    assert!(
+        old.write_all(b"late")
+            .and_then(|()| old.sync_all())
+            .is_err()
+    );
+    drop(old);
+    fs::write(docs.join("copy.md"), "strong").unwrap();
+    ok(&sites.cli(0), "write /team/docs/lost.md later");
+    for root in roots {
+        for (stem, text) in [("won", "of-b"), ("lost", "later"), ("copy", "strong")] {
+            eventually(stem, || {
+                holds(&root.join(format!("team/docs/{stem}.md")), text)
+            });
+        }
+    }
     remote.unmount();
 }

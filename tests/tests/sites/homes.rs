@@ -61,6 +61,8 @@ fn all_sites_share_the_locks_and_queues_of_the_home_and_then_of_its_successor() 
     assert_eq!(ok(&c, "cat /team/out"), "49");
     refused(&a, "zones leave team", "held locks");
 
+    // The successor has no time to copy the last task, but the site that submitted it has it.
+    let last = ok(&c, "--zone team tasks submit /jobs 8");
     sites.kill(0);
     refused(
         &b,
@@ -77,6 +79,15 @@ fn all_sites_share_the_locks_and_queues_of_the_home_and_then_of_its_successor() 
     refused(&b, "locks acquire /team/count", "held by someone else");
     c.fails(["--fence", next.trim(), "write", "/team/count", "3"]);
     c.ok(["--fence", &renewed, "write", "/team/count", "3"]);
+
+    // No task is lost, and none runs until somebody retries it.
+    b.fails("--zone team tasks next /jobs".split(' '));
+    Polling::by_request().until("the successor has the task", || {
+        ok(&b, "--zone team tasks list /jobs").contains(&last)
+    });
+    ok(&b, &format!("--zone team tasks retry /jobs {last}"));
+    let taken = ok(&c, "--zone team tasks next /jobs");
+    assert!(taken.starts_with(&last) && taken.ends_with('8'), "{taken}");
 }
 
 #[test]

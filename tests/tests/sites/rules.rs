@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use nexus_tests::{Cli, Sites};
+use nexus_tests::{Cli, Polling, Sites};
 
 use super::replicas::{assert_has, ok};
 
@@ -130,6 +130,7 @@ fn new_quotas_and_approved_hooks_hold_wherever_a_write_is_made() {
     ok(&sites.cli(0), "zones create team --at /team");
     run(0, "mkdir /local");
     run(0, "quotas set /local --bytes 4");
+    run(0, "hooks add taken guard --before write --timeout 20s");
     ok(&sites.cli(0), "zones consistency team eventual");
     run(0, "mkdir /early");
     run(0, "quotas set /early --bytes 4");
@@ -151,4 +152,13 @@ fn new_quotas_and_approved_hooks_hold_wherever_a_write_is_made() {
     run(0, "hooks remove guard");
     sites.settle("team");
     run(1, "write /g password");
+
+    run(1, "hooks add taken guard --before write");
+    Polling::by_process().until("the clash is reported", || {
+        let status = sites.status("team", 1).to_string();
+        status.contains("local hook named taken")
+    });
+    run(1, "hooks remove taken");
+    sites.settle("team");
+    assert_has(&run(0, "hooks list"), "taken");
 }

@@ -71,7 +71,7 @@ impl Lockers {
         Ok(Arc::clone(&entry.locker))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.open.lock().is_empty()
     }
 

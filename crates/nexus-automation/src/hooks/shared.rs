@@ -1,5 +1,6 @@
 //! The hooks that several sites know. See [`crate::sites`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -128,24 +129,23 @@ impl HookRegistration {
 
 #[compile_once]
 impl Hooks {
-    /// Returns the definition of a hook without its secrets, for the other sites of an eventual zone.
-    /// Returns `None` if there is no such hook, or if it is local to this site.
+    /// Returns the definitions of the hooks without their secrets, for the other sites of an eventual zone.
+    /// It leaves out the hooks that are local to this site.
     #[doc(hidden)]
-    pub async fn shared_definition(&self, name: &str) -> Result<Option<Bytes>> {
-        // The hook's commit may be in the log before it is in memory.
+    pub async fn shared_definitions(&self) -> BTreeMap<String, Bytes> {
+        // A hook's commit may be in the log before it is in memory.
         let _alone = self.changing.lock().await;
-        let hook = self.added.get(name);
-        let hook = hook.and_then(|it| it.awaiting(&self.context, name));
-        Ok(hook.map(|hook| {
-            encode(&HookRegistration {
-                entrance: None,
-                ..hook
-            })
-        }))
+        let all = self.added.all();
+        let shared = all.iter().filter_map(|(name, hook)| {
+            let mut hook = hook.awaiting(&self.context, name)?;
+            hook.entrance = None;
+            Some((name.clone(), encode(&hook)))
+        });
+        shared.collect()
     }
 
-    /// Stores what [`shared_definition`](Self::shared_definition) returned at another site. The hook
-    /// runs once this site has approved it. A local hook with the same name stays as it is.
+    /// Stores one of another site's [definitions](Self::shared_definitions). The hook runs once this site
+    /// has approved it. Fails if a local hook has the name, and never changes that one.
     #[doc(hidden)]
     pub async fn receive_definition(&self, name: &str, definition: Option<Bytes>) -> Result<()> {
         let read = |bytes: Bytes| serde_json::from_slice::<HookRegistration>(&bytes);
@@ -156,7 +156,11 @@ impl Hooks {
         let old = self.added.get(name);
         let old = old.map(|it| it.awaiting(&self.context, name).map(|it| it.digest()));
         match (old, new.map(|it| it.shared(name))) {
-            (Some(None), _) | (None, None) => Ok(()),
+            (Some(None) | None, None) => Ok(()),
+            (Some(None), Some(_)) => Err(Error::conflict(format!(
+                "that site has a local hook named {name}; remove one of the two, and add it under \
+                 another name"
+            ))),
             (Some(Some(digest)), Some(new)) if digest == new.digest() => Ok(()),
             (_, Some(new)) => self.store_foreign(name, new).await,
             (_, None) => {

@@ -191,6 +191,10 @@ impl Approvals {
         };
         match message {
             ToRoot::Digests => Ok(json!(self.digests(zone))),
+            ToRoot::OtherSites => {
+                let others = self.context.sites().relay.get()?.sites(zone)?.others;
+                Ok(others.into_iter().map(|it| it.0).collect())
+            }
             ToRoot::Perform {
                 digest,
                 others,

@@ -8,7 +8,7 @@ use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::{Context, Service};
 use nexus_services::register::{Register, Registered};
 use parking_lot::RwLock;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use super::definition::{Definition, stem};
@@ -26,6 +26,7 @@ pub(super) const AHEAD_MAX: i64 = 3_600_000_000_000;
 /// The stored record of an enabled workflow. It includes a copy of the file's text, because a user
 /// who may edit the file does not necessarily have the owner's permissions.
 #[derive(Clone, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(crate) struct EnabledRecord {
     /// Stays the same until the workflow is disabled, or is enabled with a different API key.
     pub id: String,
@@ -45,6 +46,33 @@ pub(crate) struct EnabledRecord {
     /// When the record was stored, if the workflow runs only with the approval of a site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_at: Option<i64>,
+    /// Whether another site's version of the workflow was dropped when their copies were united.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_displaced: bool,
+}
+
+/// Precedes the stored text of a shared workflow. It is not YAML, so earlier versions, which ignore
+/// `shared_at`, skip the workflow.
+const SHARED_MARK: &str = "@needs approval\n";
+
+impl Serialize for EnabledRecord {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut stored = self.clone();
+        if stored.shared_at.is_some() {
+            stored.text.insert_str(0, SHARED_MARK);
+        }
+        Self::serialize(&stored, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for EnabledRecord {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut record = Self::deserialize(deserializer)?;
+        if record.shared_at.is_some() && record.text.starts_with(SHARED_MARK) {
+            record.text = record.text.split_off(SHARED_MARK.len());
+        }
+        Ok(record)
+    }
 }
 
 impl Registered for EnabledRecord {

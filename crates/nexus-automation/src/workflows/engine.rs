@@ -310,10 +310,6 @@ impl Engine {
         }
         self.find_orphans();
         for enabled in self.runner.catalog.those(|_| true) {
-            if enabled.how.needs_approval(&self.context) {
-                // A later failure to read the approvals would skip changes.
-                self.context.sites().approved_here().await?;
-            }
             self.triggers.add(enabled).await?;
         }
         self.triggers.load_backlogs().await?;

@@ -1,5 +1,6 @@
 //! The workflows that several sites know. See [`crate::sites`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::AutomationKind;
@@ -45,13 +46,14 @@ impl Enabled {
 
     /// Fails if the workflow is not to be triggered, because it lacks an approval.
     pub(super) async fn check_approved(&self, context: &ZoneContext) -> Result<()> {
-        if !self.how.needs_approval(context)
-            || !self.patience(context).is_zero()
-            || context.sites().is_approved(&self.digest()).await?
-        {
+        if !self.how.needs_approval(context) || !self.patience(context).is_zero() {
             return Ok(());
         }
-        Err(unapproved(AutomationKind::Workflow))
+        match context.sites().is_still_approved(&self.digest()).await {
+            Ok(false) => Err(unapproved(AutomationKind::Workflow)),
+            // A failure must not skip the change. The execution asks again.
+            _ => Ok(()),
+        }
     }
 
     /// Returns whether an execution may perform its steps.
@@ -62,7 +64,7 @@ impl Enabled {
         let (sites, digest) = (context.sites(), self.digest());
         let waiting = sites.until_approved(&digest);
         drop(tokio::time::timeout(self.patience(context), waiting).await);
-        sites.is_approved(&digest).await
+        sites.is_still_approved(&digest).await
     }
 }
 
@@ -78,6 +80,21 @@ impl Workflows {
 
     pub(crate) fn shared(&self) -> Vec<(String, sites::Definition)> {
         self.definitions(true)
+    }
+
+    /// Names the workflows of which a change of mode could keep only one version.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn clashes(&self) -> Vec<String> {
+        let describe = |it: &Arc<Enabled>| {
+            format!(
+                "two sites had enabled the workflow {} with different texts or trigger URLs, and only \
+                 one was kept; review the file, and run `nexus workflows enable` in the zone",
+                nexus_api::path::shown(&it.definition.path)
+            )
+        };
+        let clashed = self.catalog.those(|it| it.how.has_displaced);
+        clashed.iter().map(describe).collect()
     }
 
     pub(crate) fn unshareable(&self) -> Option<String> {
@@ -114,8 +131,16 @@ impl Workflows {
 
     pub(crate) async fn adopt(&self, path: &str, mut how: EnabledRecord) -> Result<()> {
         let _alone = self.changing.lock().await;
-        if self.catalog.rows.get(path).is_some() {
-            return Ok(());
+        if let Some(kept) = self.catalog.rows.get(path) {
+            if kept.text == how.text && (how.address.is_none() || kept.address == how.address) {
+                return Ok(());
+            }
+            let marked = EnabledRecord {
+                has_displaced: true,
+                ..EnabledRecord::clone(&kept)
+            };
+            let definition = Definition::read(path, &kept.text)?;
+            return self.store_shared(definition, marked).await;
         }
         let definition = Definition::read(path, &how.text)?;
         self.catalog.check_no_cycle(&definition)?;

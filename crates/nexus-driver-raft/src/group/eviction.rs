@@ -22,7 +22,10 @@ impl Group {
         let Some(lost) = lost.map(|it| it.id) else {
             return Ok(());
         };
-        let is_sound = self.is_fit()
+        // A sole voter wins at once, and Raft panics if it has unpersisted entries then.
+        let log = &self.raw.raft.raft_log;
+        let is_sound = log.persisted == log.last_index()
+            && self.is_fit()
             && !self.is_witness()
             && !self.is_unconfirmed()
             && self.stops_at.is_none();

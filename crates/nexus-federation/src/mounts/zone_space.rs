@@ -163,6 +163,8 @@ impl Site {
                 if request.row.right != Right::Read {
                     self.node.await_mode(name).await;
                 }
+                self.node
+                    .check_numbering(name, caller.context.request_id.as_deref())?;
                 // Whoever may set the quotas below a mount also sees all of them.
                 let lists_quotas = request.get::<nexus_api::ListQuotas>();
                 let needed = lists_quotas.map_or(request.row.right, |_| Right::Admin);

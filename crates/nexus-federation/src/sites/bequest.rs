@@ -1,13 +1,15 @@
 //! What a site passes on to the coordinator before its copy of an eventual zone is replaced: its
-//! revocations and its idempotency receipts. The files have been exchanged by then.
+//! revocations and its idempotency receipts. The files and the rules have been exchanged by then, but a
+//! credential may have ended since, or before the site ran a version that exchanges rules.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
-use nexus_service_api::Context;
-use nexus_services::identity::{Credentials, ZoneCopy};
+use nexus_service_api::{Context, Service};
+use nexus_services::identity::row_of_credential;
 use nexus_services::register::Registered;
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +27,10 @@ const REVISIONS_SKIPPED: u64 = 1_000_000_000;
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Bequest {
     Revocations {
-        credentials: Box<Credentials>,
+        /// The names of the credentials that have not changed since the copies began to diverge.
+        unchanged: BTreeSet<String>,
+        /// The limits of the others, as JSON. They contain no secret.
+        changed: BTreeMap<String, Option<String>>,
         /// The ids of the references, which include the shares with peers.
         references: BTreeSet<String>,
     },
@@ -73,12 +78,23 @@ impl Roster {
 }
 
 impl Site {
-    async fn as_copy(&self) -> Result<ZoneCopy> {
+    /// The rows up to this revision were written before this copy began to diverge from the others.
+    async fn diverged_after(&self) -> Result<Revision> {
         let latest = self.state.files(&Context::system()).sync().await?;
-        Ok(ZoneCopy {
-            settings: self.state.zone.settings(),
-            diverged_after: Revision(latest.0.saturating_sub(REVISIONS_SKIPPED)),
-        })
+        Ok(Revision(latest.0.saturating_sub(REVISIONS_SKIPPED)))
+    }
+
+    async fn is_old(&self, row: Option<(Service, &str)>, diverged: Revision) -> Result<bool> {
+        let Some((service, name)) = row else {
+            return Ok(false);
+        };
+        let Some(rows) = self.state.zone.settings().rows(service) else {
+            return Ok(false);
+        };
+        Ok(rows
+            .get(name)
+            .await?
+            .is_some_and(|it| it.revision <= diverged))
     }
 
     /// Returns the revocations of this copy, and refuses further ones.
@@ -86,31 +102,66 @@ impl Site {
     pub(super) async fn supersede(&self) -> Result<Bequest> {
         let is_superseded = &self.state.sites.is_superseded;
         is_superseded.store(true, Ordering::Release);
+        let diverged = self.diverged_after().await?;
+        let credentials = self.synchroniser()?.keeper()?.credentials()?;
+        let (mut unchanged, mut changed) = (BTreeSet::new(), BTreeMap::new());
+        for (name, limits) in credentials {
+            if self.is_old(row_of_credential(&name), diverged).await? {
+                unchanged.insert(name);
+            } else {
+                let limits = limits.map(|it| String::from_utf8_lossy(&it).into_owned());
+                changed.insert(name, limits);
+            }
+        }
         Ok(Bequest::Revocations {
-            credentials: Box::new(self.as_copy().await?.credentials().await?),
+            unchanged,
+            changed,
             references: self.state.references.all().keys().cloned().collect(),
         })
     }
 
-    /// Stores a part in the copy that stays. Founding its Raft group opens the zone again.
+    /// Stores a part in the copy that stays. What the other copy lacks has ended there if it is from the
+    /// time when both were equal.
     #[compile_once]
     pub(super) async fn store_bequest(&self, bequest: Bequest) -> Result<()> {
-        let (credentials, references) = match bequest {
+        let (unchanged, mut changed, references) = match bequest {
             Bequest::Receipts(names) => return self.state.zone.adopt_receipts(names).await,
             Bequest::Revocations {
-                credentials,
+                unchanged,
+                changed,
                 references,
-            } => (credentials, references),
+            } => (unchanged, changed, references),
         };
-        let (copy, now) = (self.as_copy().await?, self.state.clock.now());
-        if !copy.revoke_like(&credentials, now).await? {
+        let (keeper, diverged) = (self.synchroniser()?.keeper()?, self.diverged_after().await?);
+        let own = keeper.credentials()?;
+        let is_there = |name: &String| unchanged.contains(name) || changed.contains_key(name);
+        // A site that joined in eventual mode never had an equal copy, so it shares no key.
+        if !own.keys().any(|it| it.starts_with("key/") && is_there(it)) {
             return Ok(());
+        }
+        // These go first, because narrowing a user renews the row of their password.
+        let mut ended = Vec::new();
+        for name in own.keys() {
+            if !is_there(name) && self.is_old(row_of_credential(name), diverged).await? {
+                ended.push(name);
+            }
+        }
+        for name in ended {
+            keeper.narrow(name, None).await?;
+        }
+        for (name, limits) in &own {
+            let theirs = changed.remove(name).map(|it| it.map(Bytes::from));
+            if let Some(theirs) = theirs.filter(|it| it != limits) {
+                keeper.narrow(name, theirs).await?;
+            }
         }
         for (id, reference) in self.state.references.all().iter() {
             // Each site drops the references of the other sites' mounts.
             if !matches!(reference.kind, ReferenceKind::Local)
                 && !references.contains(id)
-                && copy.has_old_row(Reference::SERVICE, id).await?
+                && self
+                    .is_old(Some((Reference::SERVICE, id.as_str())), diverged)
+                    .await?
             {
                 self.state.remove_reference(&Context::system(), id).await?;
             }

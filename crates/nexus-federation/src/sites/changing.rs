@@ -392,12 +392,7 @@ impl Roster {
 
     async fn perform(&self, step: Step, change: &mut Change, coordinates: bool) -> Result<()> {
         match step {
-            Step::Hold => {
-                if !coordinates && change.to != Consistency::Eventual {
-                    self.check_no_fuse_mounts().await?;
-                }
-                self.ask(ModeCall::Recall).await
-            }
+            Step::Hold => self.ask(ModeCall::Recall).await,
             Step::Freeze => {
                 if coordinates {
                     sleep(GRACE).await;
@@ -419,8 +414,7 @@ impl Roster {
                 if !self.kept_zones().contains(&name) {
                     self.root.node.copy_zone(&self.zone, &name).await?;
                 }
-                self.release_references(&name).await?;
-                self.check_no_fuse_mounts().await
+                self.release_references(&name).await
             }
             Step::Detach => self.stop_voting().await,
             Step::Enable => {
@@ -449,17 +443,6 @@ impl Roster {
             Step::SetMode if coordinates => self.ask(ModeCall::Set(change.to)).await,
             Step::Commit | Step::SetMode => Ok(()),
         }
-    }
-
-    /// A FUSE mount knows files by their inode numbers, which belong to other files in the new copy.
-    async fn check_no_fuse_mounts(&self) -> Result<()> {
-        if !self.ask::<bool>(ModeCall::HasFuseMounts).await? {
-            return Ok(());
-        }
-        Err(Error::conflict(
-            "a FUSE mount at this site uses the zone, and could not follow when the site's copy is \
-             replaced; change the mode at that site, or unmount there and try again a minute later",
-        ))
     }
 
     /// Adds the reference of one of this site's mounts to the copy that has replaced its own.

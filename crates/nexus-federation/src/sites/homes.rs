@@ -3,6 +3,7 @@
 //! The home is the most senior current site. Entries in the list of sites are only added or marked
 //! as removed, so the sites agree on it without an election, and it never changes back.
 
+mod copies;
 mod forwarding;
 mod operations;
 mod serving;
@@ -59,6 +60,8 @@ pub(crate) enum HomeCall {
     },
     /// Serves a message from another site.
     Serve(Payload),
+    /// Updates the copies of the tasks of this home.
+    CopyTasks(SiteId),
     /// Returns whether a lock is held or a task is unfinished.
     IsInUse,
     RaiseTerm(u32),
@@ -68,7 +71,10 @@ pub(crate) enum HomeCall {
 
 impl HomeCall {
     pub(crate) const fn is_change(&self) -> bool {
-        matches!(self, Self::Send { .. } | Self::Serve(_))
+        matches!(
+            self,
+            Self::Send { .. } | Self::Serve(_) | Self::CopyTasks(_)
+        )
     }
 }
 
@@ -218,8 +224,8 @@ impl Roster {
         let earlier = group.succession().into_iter().take_while(|id| *id != home);
         if let Some(former) = earlier.last() {
             status.notes.push(format!(
-                "Any tasks that were queued at the removed site {} are still in its copy, and \
-                 must be submitted again.",
+                "Any tasks that were unfinished at the removed site {} are listed as failed; see \
+                 `nexus tasks queues`, and retry those that were not done.",
                 group.name(former)
             ));
         }
@@ -245,6 +251,7 @@ impl Site {
                 Ok(encode(Payload(reply)))
             }
             HomeCall::Serve(body) => Ok(encode(Payload(self.serve_as_home(body.0).await?))),
+            HomeCall::CopyTasks(home) => self.copy_tasks_of(home).await.map(encode),
             HomeCall::IsInUse => Ok(encode(
                 files.has_leases().await? || files.has_unfinished_tasks().await?,
             )),

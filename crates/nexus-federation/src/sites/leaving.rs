@@ -2,6 +2,7 @@
 
 use futures::future::join_all;
 use nexus_api::path::shown;
+use nexus_api::{Consistency, ZoneStatus};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 
@@ -9,6 +10,7 @@ use super::group::Group;
 use super::messages::{CONTROL, Control, ModeCall, to_json};
 use super::roster::Roster;
 use crate::sites::mechanisms::SiteId;
+use crate::transport::sent::Proto;
 
 /// Fails if only witnesses would remain without a site.
 fn check_dispensable(group: &Group, site: SiteId) -> Result<()> {
@@ -106,8 +108,23 @@ impl Roster {
         if self.group()?.is_voting {
             self.consensus()?.detach(&self.zone).await?;
             self.update(|group| group.is_voting = false).await?;
+            if let Err(error) = self.end_async_in_database().await {
+                tracing::warn!(%error, zone = self.zone, "cannot check the zone's mode; see `nexus zones status`");
+            }
         }
         Ok(())
+    }
+
+    /// A zone that has returned to a database has no copies of its own, and so no async mode.
+    async fn end_async_in_database(&self) -> Result<()> {
+        if !self.root.node.has_shared_stores() {
+            return Ok(());
+        }
+        let status: Proto<ZoneStatus> = self.ask(ModeCall::Status).await?;
+        match status.0.mode == Consistency::Async && status.0.copies.is_empty() {
+            true => self.ask(ModeCall::Set(Consistency::Strong)).await,
+            false => Ok(()),
+        }
     }
 
     #[compile_once]

@@ -127,6 +127,9 @@ pub trait Synchroniser: Send + Sync + 'static {
     /// Provides the zone's services. It is called before [`attach`](Self::attach).
     fn keep_rules_with(&self, keeper: Arc<dyn RuleKeeper>);
 
+    /// Returns those services, in any mode.
+    fn keeper(&self) -> Result<Arc<dyn RuleKeeper>>;
+
     /// Sends the rules of a kind, and waits briefly for the connected sites. Returns the names of the
     /// sites that have not confirmed them all.
     async fn confirm(&self, kind: RuleKind) -> Result<Vec<(String, Unconfirmed)>>;

@@ -46,8 +46,6 @@ pub(crate) enum ModeCall {
     /// Returns the name under which this site joined, unless it was the first.
     JoinedAs,
     SitesChanged,
-    /// Returns whether a FUSE mount has used the zone lately.
-    HasFuseMounts,
     /// Returns the revocations of a copy that is about to be replaced.
     Supersede,
     /// Returns a page of the names of the idempotency receipts.

@@ -106,7 +106,6 @@ impl Site {
                 files.sync().await?;
             }
             ModeCall::SitesChanged => self.synchroniser()?.sites_changed(),
-            ModeCall::HasFuseMounts => return Ok(encode(self.node.has_fuse_mounts())),
             ModeCall::Supersede => return self.supersede().await.map(encode),
             ModeCall::Receipts { after } => {
                 return self.state.zone.receipts(after).await.map(encode);

@@ -90,6 +90,7 @@ impl Roster {
         let must_fetch = group.address(group.own).is_none() && group.address(site).is_some();
         tokio::select! {
             () = gossiping => {}
+            () = self.keep_copying_tasks(site) => {}
             () = heartbeats, if group.address(site).is_some() => {}
             () = self.keep_fetching(site), if must_fetch => {}
         }

@@ -5,6 +5,7 @@
 
 mod access;
 mod committing;
+mod copies;
 mod departures;
 mod limits;
 mod listing;

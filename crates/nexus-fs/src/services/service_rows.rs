@@ -1,6 +1,7 @@
 //! Service rows: named values with history that services, such as API keys, store in the zone.
 
 use std::collections::HashSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
@@ -80,7 +81,10 @@ impl ServiceRows for ZoneRows {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&caller, attempt);
             self.stage(&mut tx, changes).await?;
-            if let Some(committed) = tx.commit(Durability::Sync).await? {
+            let committed = tx.commit(Durability::Sync).await;
+            let count = &self.tree.counters.service_commits;
+            count.fetch_add(1, Ordering::Release);
+            if let Some(committed) = committed? {
                 return Ok(committed.revision);
             }
         }

@@ -68,6 +68,10 @@ struct Entry {
 
 /// Returns a name such as `plan.conflict-laptop-4f1c09aa.md`.
 fn name_of_loser(name: &str, conflict: &SiteConflict) -> String {
+    let name = match conflict.version {
+        Some(_) => name.to_owned(),
+        None => format!("{name}.txt"),
+    };
     let dot = name
         .rfind('.')
         .filter(|at| *at > 0 && name.len() - at <= 16);
@@ -82,6 +86,17 @@ fn name_of_loser(name: &str, conflict: &SiteConflict) -> String {
         &stem[..stem.floor_char_boundary(190)],
         plain(&conflict.site, 24),
         plain(hash, 8)
+    )
+}
+
+/// Returns the text that stands for a loser which is not a version of one file.
+fn note(conflict: &SiteConflict) -> Option<&'static str> {
+    conflict.version.is_none().then_some(
+        "This note stands for the loser of a conflict: a whole repository or database, or a file that \
+         is not among the versions of its path. Copying the note does not copy the loser.\n\n\
+         To keep the winner, remove the note.\n\
+         To look at the loser, move the note to an unused name in the same zone.\n\
+         To bring a repository or database back, move the note onto the file that it is named after.\n",
     )
 }
 
@@ -256,6 +271,9 @@ impl ConflictFiles {
                 stat.mode &= if is_file { 0o666 } else { 0o600 };
                 (stat.kind, stat.size, stat.links) = (FileKind::File, conflict.size, 1);
                 (stat.etag, stat.target) = (conflict.etag.parse().ok(), None);
+                if let Some(note) = note(conflict) {
+                    (stat.size, stat.etag) = (note.len() as u64, None);
+                }
                 stat.version = conflict.version.unwrap_or_default();
                 stat.modified = conflict.time;
             }
@@ -379,6 +397,10 @@ impl PastContent for Loser {
     }
 
     async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
+        if let Some(note) = note(&self.conflict) {
+            let rest = &note.as_bytes()[offset.min(note.len() as u64) as usize..];
+            return Ok(Bytes::from_static(&rest[..length.min(rest.len())]));
+        }
         match self.conflict.size.saturating_sub(offset).min(length as u64) {
             0 => Ok(Bytes::new()),
             length => {

@@ -25,11 +25,14 @@ use crate::volume::{MountedVolume, Name, Volume};
 
 mod places;
 mod renames;
+mod replaced;
 mod splits;
 
 use places::Places;
 pub(crate) use places::{Evidence, Place};
 pub(super) use renames::InTransit;
+pub(crate) use replaced::new_numbering;
+use replaced::{RETIRED, stale};
 use splits::{Following, SplitOff, on_split};
 
 /// A mounted zone, named by the kernel's number for its mount point, or `None` for the outermost one.
@@ -80,6 +83,8 @@ struct Point {
     name: Mutex<(Ino, String)>,
     /// The mounted directory, once it has been entered.
     top: OnceLock<Ino>,
+    /// The [numbering](Volume::numbering) of the inodes that the kernel knows below it.
+    numbering: OnceLock<u64>,
     news: Arc<Invalidator>,
     /// Held while the zone is being opened.
     opening: AsyncMutex<()>,
@@ -215,6 +220,7 @@ impl Table {
             ino,
             name: Mutex::new((ino, String::new())),
             top: OnceLock::new(),
+            numbering: OnceLock::new(),
             news: news_of(&self.this, Some(ino)),
             opening: AsyncMutex::default(),
         })
@@ -247,10 +253,16 @@ impl Table {
 
     /// Returns the zone of an inode that the kernel knows, and the inode's number there.
     pub(super) async fn locate(&self, ino: Ino) -> Result<(Option<Arc<Entered>>, Ino)> {
-        Ok(match self.place(ino) {
-            (Some(point), ino) => (self.enter(point).await?, ino),
-            (None, ino) => (None, ino),
-        })
+        let (point, inner) = self.place(ino);
+        let Some(point) = point else {
+            return Ok((None, inner));
+        };
+        let zone = self.enter(point).await?;
+        // Opening the zone may have retired the number.
+        if self.place(ino).0 == Some(RETIRED) {
+            return Err(stale());
+        }
+        Ok((zone, inner))
     }
 
     /// Returns the zone that is mounted on `ino`, or `None` if `ino` is not a mount point.
@@ -282,6 +294,9 @@ impl Table {
                 volume: present,
                 top,
             } = outer.enter(ino).await?;
+            if *point.numbering.get_or_init(|| present.numbering()) != present.numbering() {
+                return self.open_zone(self.renew(&point)).await;
+            }
             point.top.get_or_init(|| top);
             let (volume, coherence) = self.state_of(&point, &present).await?;
             let zone = Arc::new(Entered {

@@ -54,7 +54,10 @@ impl RemoteVolume {
     ///
     /// Returns `Unauthenticated` if the node rejects the key, and `Unavailable` if the node cannot
     /// be reached.
-    pub async fn start(client: Client, options: Options) -> Result<Self> {
+    pub async fn start(mut client: Client, mut options: Options) -> Result<Self> {
+        if client.may_be_renumbered().await? {
+            (client, options.request_id) = client.numbered(&options.request_id).await?;
+        }
         let outermost = (client.clone(), options.request_id.clone());
         Self::start_within(outermost, client, options).await
     }
@@ -128,6 +131,10 @@ impl RemoteVolume {
         let outermost = self.shared.outermost.clone();
         let (volume, top) =
             Self::start_below(outermost, &self.shared.client, options, point).await?;
+        if nexus_client::numbering_of(&volume.shared.request_id) > Some(0) {
+            // This fails if it is this zone that was replaced, so that `point` means something else.
+            self.shared.client.revision().await?;
+        }
         if let Some(cache) = self.shared.contents.get() {
             volume.cache_contents_in(Arc::clone(cache));
         }
@@ -142,10 +149,9 @@ impl RemoteVolume {
     ) -> Result<(Self, Ino)> {
         // Two mounts can lead to the same files, and each must hear of the other's changes.
         let mount = options.request_id.split('.').next().unwrap_or_default();
-        options.request_id = format!("{mount}.{}", ENTERED.fetch_add(1, Ordering::Relaxed));
-        let client = client
-            .through_mount(point.0)
-            .with_header("x-request-id", &options.request_id)?;
+        let id = format!("{mount}.{}", ENTERED.fetch_add(1, Ordering::Relaxed));
+        let (client, id) = client.through_mount(point.0).numbered(&id).await?;
+        options.request_id = id;
         let top = Ino(client.stat("/", latest()).await?.ino);
         Ok((Self::start_within(outermost, client, options).await?, top))
     }

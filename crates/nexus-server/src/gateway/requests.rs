@@ -172,6 +172,9 @@ impl Connection {
         if self.lane.is_none() && member.is_frozen(zone) && waits_for_mode(&request) {
             member.await_mode(zone).await;
         }
+        if self.lane.is_none() {
+            member.check_numbering(zone, crate::front::given_id(&request))?;
+        }
         let (mut patience, mut may_follow) = (Patience::default(), hops == 0);
         loop {
             let next = match member.route(zone, level).await {

@@ -7,15 +7,33 @@ use bytes::Bytes;
 use nexus_api::path::shown;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_service_api::{Context, PrincipalKind, Rights};
+use nexus_service_api::{Context, PrincipalKind, Rights, Service};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::People;
 use super::departures::Standing;
 use super::roster::{Account, AgentRecord};
+use super::storage::KEYS;
 use super::store::LastAdmin;
+use crate::links::Link;
+use crate::register::Registered;
 use crate::task::run_to_completion;
+
+/// Precedes the id of a link in the name of a credential.
+pub const LINK_CREDENTIAL: &str = "link/";
+
+/// Returns the service and the name of the row that stores a credential.
+#[must_use]
+pub fn row_of_credential(name: &str) -> Option<(Service, &str)> {
+    Some(match name.split_once('/')? {
+        ("key", id) => (KEYS, id),
+        ("user", user) => (Account::SERVICE, user),
+        ("password", rest) => (Account::SERVICE, rest.rsplit_once('/')?.0),
+        ("agent", agent) => (AgentRecord::SERVICE, agent),
+        _ => (Link::SERVICE, name.strip_prefix(LINK_CREDENTIAL)?),
+    })
+}
 
 #[derive(Serialize, Deserialize)]
 struct KeyLimits {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use nexus_kernel::{Result, Revision};
 use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Setting, Settings};
 
-const KEYS: Service = Service {
+pub(super) const KEYS: Service = Service {
     name: "keys",
     secret: true,
 };

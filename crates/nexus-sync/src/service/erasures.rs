@@ -2,15 +2,20 @@
 //!
 //! A site applies the files of another only while both have applied the same erasures. Erased contents
 //! therefore cannot return from a site that has not heard yet, and no later file reaches a site first.
+//!
+//! Locks are taken in this order: that of the kind of rule, the zone's lock for erasures, the engine, and then
+//! the pause of commits or the rulebook.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures::future::join;
 use nexus_federation::mechanisms::{RuleKind, SiteId};
 use nexus_fs::TreeErasure;
 use nexus_kernel::{Entry, Error, Op, Result};
 use tokio::sync::OwnedRwLockReadGuard;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::Site;
 use super::fetching::Remote;
@@ -65,13 +70,14 @@ impl Site {
         });
     }
 
-    /// Returns a guard under which the updates of a pull may be applied.
+    /// Returns a guard under which the updates of a pull may be applied. It does not wait for an erasure, so
+    /// that the pull goes on to look for revocations.
     pub(super) async fn stay_in_step(&self, from: SiteId) -> Result<OwnedRwLockReadGuard<()>> {
-        let guard = self.zone.erasing().read_owned().await;
+        let guard = self.zone.erasing().try_read_owned().ok();
         let own = Some(self.erasures().await?);
-        match self.other(from, |it| it.in_step_at == own) {
-            true => Ok(guard),
-            false => Err(Error::unavailable(
+        match guard.filter(|_| self.other(from, |it| it.in_step_at == own)) {
+            Some(guard) => Ok(guard),
+            None => Err(Error::unavailable(
                 "one of the sites is erasing files; the exchange resumes when both have finished",
             )),
         }
@@ -80,21 +86,36 @@ impl Site {
     /// Takes the place of a pull while the sites have different erasures. Returns whether anything changed.
     #[nexus_macros::compile_once]
     pub(super) async fn get_in_step(&self, remote: &Remote) -> Result<bool> {
-        if let Err(error) = self.revoke_ahead(remote).await {
-            tracing::debug!(%error, "the revocations of another site could not be applied");
-        }
+        self.try_to_revoke_ahead(remote).await;
         let before = self.erasures().await?;
         let has_news = self.exchange_rules(&remote.site).await.unwrap_or(false);
         // After a failure, the task for erasures retries at its own pace.
         let pending = self.rules.read(|book| book.pending(RuleKind::Erasure));
         if pending.iter().all(|it| it.problem.is_none()) {
-            self.reconcile(RuleKind::Erasure).await?;
+            let done = CancellationToken::new();
+            let erasing = async {
+                let erased = self.reconcile(RuleKind::Erasure).await;
+                done.cancel();
+                erased
+            };
+            let revoking = async {
+                while timeout(WHILE_ERASING, done.cancelled()).await.is_err() {
+                    self.try_to_revoke_ahead(remote).await;
+                }
+            };
+            join(erasing, revoking).await.0?;
         }
         if has_news || self.erasures().await? != before {
             return Ok(true);
         }
         sleep(WHILE_ERASING).await;
         Ok(false)
+    }
+
+    async fn try_to_revoke_ahead(&self, remote: &Remote) {
+        if let Err(error) = self.revoke_ahead(remote).await {
+            tracing::debug!(%error, "the revocations of another site could not be applied");
+        }
     }
 
     #[nexus_macros::compile_once]

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use nexus_federation::mechanisms::RuleKind;
-use nexus_kernel::{Result, Revision};
+use nexus_kernel::{Error, Result, Revision};
 use nexus_tree::records::unreadable;
 
 use super::Site;
-use crate::messages::SharedRule;
+use crate::messages::{SharedRule, check_path};
 use crate::records::Row;
 use crate::store::Store;
 
@@ -48,6 +48,11 @@ impl Site {
     pub(super) async fn name_directory(&self, rule: SharedRule) -> Result<Option<SharedRule>> {
         let ino: u64 = rule.name.parse().map_err(|_| unreadable("quota"))?;
         let engine = self.scan().await;
+        // The directory may be among the changes that could not be recorded.
+        let problem = self.problem.lock().clone();
+        if let Some(problem) = problem {
+            return Err(Error::unavailable(problem));
+        }
         let view = self.store.view().as_of(Revision(engine.state.scanned));
         let Some((path, _)) = view.path_of(ino).await? else {
             return Ok(None);
@@ -69,6 +74,7 @@ impl Site {
         applied: &mut BTreeMap<String, Option<Bytes>>,
         directories: &mut Directories,
     ) -> Result<bool> {
+        check_path(&rule.name)?;
         let engine = self.scan().await;
         let (mut row, revision) = (self.store.row(&rule.name).await?, engine.state.scanned);
         if !names(rule, &row) {

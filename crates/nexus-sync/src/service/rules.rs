@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,7 +27,7 @@ pub(super) const KINDS: [RuleKind; 4] = [
     RuleKind::Quota,
     RuleKind::Erasure,
 ];
-/// The local state is compared this long after a commit, and this often without one.
+/// The local state is compared this long after a commit of service rows, and this often without one.
 const AFTER_COMMIT: Duration = Duration::from_millis(500);
 const WHILE_IDLE: Duration = Duration::from_secs(10);
 
@@ -77,20 +78,45 @@ impl Site {
     pub(super) async fn keep_reconciling(self: Arc<Self>, kind: RuleKind) {
         let (mut link, mut book) = (self.link.clone(), self.rules.book.subscribe());
         _ = link.wait_for(Option::is_some).await.is_ok();
+        let mut count = None;
         loop {
             book.mark_unchanged();
-            let revision = Revision(self.store.revision().await.unwrap_or(0));
-            _ = self.reconcile(kind).await;
-            let committed = async {
-                _ = self.store.tree.metastore.changed(revision).await;
-                sleep(AFTER_COMMIT).await;
-            };
+            let revision = self.store.revision().await.unwrap_or(0);
+            let is_done = self.reconcile(kind).await.is_ok();
+            self.compared.lock()[kind as usize] = count.filter(|_| is_done);
+            let before = self.service_commits();
             tokio::select! {
                 _ = book.changed() => {}
-                () = committed => {}
-                () = sleep(WHILE_IDLE) => {}
+                settled = self.await_commit(kind, revision) => count = Some(settled),
+                () = sleep(WHILE_IDLE) => count = Some(before),
             }
         }
+    }
+
+    /// Waits for a commit that may concern a kind. A change of files concerns only erasures, and the rules
+    /// that wait for one. Returns a number of commits of service rows that the services have had time to load.
+    async fn await_commit(&self, kind: RuleKind, mut revision: u64) -> u64 {
+        let awaits_files =
+            kind == RuleKind::Erasure || self.rules.read(|book| !book.pending(kind).is_empty());
+        loop {
+            _ = self.store.tree.metastore.changed(Revision(revision)).await;
+            revision = self.store.revision().await.unwrap_or(0);
+            let count = self.service_commits();
+            sleep(AFTER_COMMIT).await;
+            if awaits_files || !self.is_compared(kind) {
+                return count;
+            }
+        }
+    }
+
+    fn service_commits(&self) -> u64 {
+        let count = &self.store.tree.counters.service_commits;
+        count.load(Ordering::Acquire)
+    }
+
+    /// Returns whether no credential, hook or quota has changed since those of a kind were published.
+    pub(super) fn is_compared(&self, kind: RuleKind) -> bool {
+        self.compared.lock()[kind as usize] == Some(self.service_commits())
     }
 
     /// Publishes the local changes of a kind, and applies the pending rules. The status shows a failure.

@@ -101,7 +101,7 @@ impl Site {
     /// Returns whether every local change has become a rule. An erasure may take long, and is not awaited.
     pub(super) async fn has_published_all(&self) -> Result<bool> {
         for kind in [RuleKind::Revocation, RuleKind::Hook, RuleKind::Quota] {
-            if self.reconcile(kind).await.is_err() {
+            if !self.is_compared(kind) && self.reconcile(kind).await.is_err() {
                 return Ok(false);
             }
         }

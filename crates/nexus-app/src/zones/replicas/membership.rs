@@ -94,6 +94,14 @@ impl Zones {
             return Ok(());
         }
         root.app.zone.raise_format_for_replicas().await?;
+        if matches!(how, Conversion::Share(Origin::Joined(..))) {
+            let now = root.app.clock.now().0.unsigned_abs();
+            let numbering = Some(now.max(zone.numbering.unwrap_or_default() + 1));
+            self.list
+                .relist(&name, |it| it.numbering = numbering)
+                .await?;
+            self.publish().await?;
+        }
         if self.open.host.is_replicated() {
             return match how {
                 Conversion::Share(origin) => replicas.hold(&self, &zone, origin).await,
@@ -224,11 +232,12 @@ impl Replicas {
         let automation = root.services.automation()?;
         match &how {
             Conversion::Share(_) => automation.share_definitions(name).await?,
-            // What other sites have stored must still need approval. A damaged zone can leave too.
+            // What other sites have stored must still need approval, or the zone stays confined.
             Conversion::Release if self.listed(name)?.is_confined => {
-                if let Err(error) = automation.share_definitions(name).await {
-                    tracing::warn!(%error, zone = name, "check the zone's hooks, webhooks and workflows");
-                }
+                let next = "this site has left; repeat `nexus zones leave` when the zone's hooks, \
+                            webhooks and workflows can be stored, or destroy the zone";
+                let shared = automation.share_definitions(name).await;
+                shared.map_err(|why| why.with("next", next).outcome_unknown())?;
             }
             Conversion::Release | Conversion::Detach => {}
         }
@@ -473,6 +482,9 @@ impl Consensus for Replicas {
                     if copies.is_async() {
                         status.mode = Consistency::Async;
                     }
+                }
+                if let Some(automation) = &open.zone.services.automation {
+                    status.problems.extend(automation.workflows.clashes());
                 }
                 Ok(status.encode())
             }

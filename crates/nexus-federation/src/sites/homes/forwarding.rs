@@ -5,7 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_api::{
     AcquireLock, BatchStep, CompleteTask, CompletedTask, CurrentRevision, Forced, Lease, LockPage,
-    LockState, Operation, ROOT_ZONE, Right, Stat, StatPath, ask,
+    LockState, Operation, ROOT_ZONE, Right, Stat, StatPath, SubmitTask, SubmitTasks,
+    SubmittedTasks, Task, ask,
 };
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
 use nexus_fs::Session;
@@ -15,7 +16,7 @@ use nexus_service_api::Context;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::operations::{Awaits, Codec, Message, Reply, Sender, is_lock_or_task};
+use super::operations::{Awaits, Codec, Message, Reply, Sender, ToHome, is_lock_or_task};
 use super::{Home, HomeCall};
 use crate::site::Site;
 use crate::sites::mechanisms::{SITE_MESSAGE_BYTES_MAX, SiteId};
@@ -72,6 +73,7 @@ impl Site {
             after: None,
             request: None,
         };
+        let message = ToHome::Caller(Box::new(message));
         let until = asked.plus_nanos(self.ask_home(home, message).await?);
         let fences = &mut fenced.context.fences;
         fences.truncate(1);
@@ -99,7 +101,7 @@ impl Site {
             let files = self.state.files(&caller.context);
             *resource = files.resource_for_home(resource).await?;
         }
-        let written = written_paths(&request);
+        let (written, submits_to) = (written_paths(&request), submits_to(&request));
         let message = Message {
             sender: self.describe_sender(&caller).await?,
             after: self.version_vector(codec.awaits != Awaits::Nothing).await,
@@ -109,6 +111,7 @@ impl Site {
             )),
         };
         let has_named_changes = message.after.is_some() || codec.awaits == Awaits::Nothing;
+        let message = ToHome::Caller(Box::new(message));
         let key = KeyWatch::new(&caller.context, &self.state.clock);
         let reply: Reply = key.during(is_change, self.ask_home(home, message)).await?;
         let mut answer = (codec.decode_answer)(reply.answer.0).map_err(Error::outcome_unknown)?;
@@ -125,10 +128,38 @@ impl Site {
                  'nexus zones status'"
             ));
         }
+        if let Some(queue) = submits_to
+            && let Err(error) = self
+                .copy_submitted(home, &caller, &queue, &mut answer)
+                .await
+        {
+            answer.warnings.push(format!(
+                "only the home site {name} has the submitted tasks so far: {error}"
+            ));
+        }
         mark_inodes(&mut answer);
         let renumbered = self.use_own_revisions(&caller, &mut answer, written).await;
         renumbered.map_err(Error::outcome_unknown)?;
         Ok(answer)
+    }
+
+    /// A task that this site acknowledges must not be lost with the home.
+    async fn copy_submitted(
+        &self,
+        home: SiteId,
+        caller: &Caller,
+        queue: &str,
+        answer: &mut AnyAnswer,
+    ) -> Result<()> {
+        let mut ids = Vec::new();
+        if let Some(task) = answer.get_mut::<Task>() {
+            ids.push(task.id.clone());
+        } else if let Some(tasks) = answer.get_mut::<SubmittedTasks>() {
+            ids.clone_from(&tasks.ids);
+        }
+        let files = self.state.files(&caller.context);
+        let queue = files.queue_in_zone(queue).await?;
+        self.fetch_copies(home, &queue, &ids).await
     }
 
     async fn describe_sender(&self, caller: &Caller) -> Result<Sender> {
@@ -198,7 +229,11 @@ impl Site {
 }
 
 impl Site {
-    async fn ask_home<T: DeserializeOwned>(&self, to: SiteId, message: Message) -> Result<T> {
+    pub(super) async fn ask_home<T: DeserializeOwned>(
+        &self,
+        to: SiteId,
+        message: ToHome,
+    ) -> Result<T> {
         let (zone, body) = (self.state.name.clone(), Payload(to_json(&message)));
         if body.0.len() > SITE_MESSAGE_BYTES_MAX {
             return Err(Error::limit(
@@ -210,6 +245,13 @@ impl Site {
         let reply: Payload = self.call(ROOT_ZONE, send).await?;
         from_json(&reply.0).map_err(Error::outcome_unknown)
     }
+}
+
+/// Returns the queue to which a request adds tasks.
+fn submits_to(request: &AnyRequest) -> Option<String> {
+    let first = || request.get::<SubmitTasks>()?.tasks.first();
+    let task = request.get::<SubmitTask>().or_else(first);
+    task.map(|it| it.queue.clone())
 }
 
 /// Returns the path that each step of a completion leaves behind.

@@ -11,10 +11,18 @@ use nexus_kernel::Result;
 use nexus_proto::Wire;
 use serde::{Deserialize, Serialize};
 
+use super::copies::CopyCall;
 use crate::sites::messages::Payload;
 use crate::transport::sent::{SentContext, SentPrincipal};
 
 /// A message to the home. Different versions exchange it, so it must keep its form.
+#[derive(Serialize, Deserialize)]
+pub(super) enum ToHome {
+    Caller(Box<Message>),
+    Copies(CopyCall),
+}
+
+/// What a caller at another site asks.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Message {
     pub sender: Sender,

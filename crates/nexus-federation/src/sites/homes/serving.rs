@@ -10,18 +10,21 @@ use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Delegation, Guest, Principal, RETRY_AFTER_MS};
 
-use super::operations::{Awaits, Codec, Message, Reply, Sender};
+use super::operations::{Awaits, Codec, Reply, Sender, ToHome};
 use crate::site::Site;
 use crate::sites::messages::{Payload, from_json, to_json, unreadable};
 
 impl Site {
     #[compile_once]
     pub(super) async fn serve_as_home(&self, message: Bytes) -> Result<Bytes> {
-        let message: Message = from_json(&message)?;
         if !self.synchroniser()?.is_enabled() {
             let error = Error::unavailable("the zone's mode is being changed; try again");
             return Err(error.with(RETRY_AFTER_MS, 500));
         }
+        let message = match from_json::<ToHome>(&message)? {
+            ToHome::Caller(message) => *message,
+            ToHome::Copies(call) => return self.answer_copy_call(call).await,
+        };
         let Some((name, request)) = message.request else {
             let caller = self.admit_sender(message.sender).await?;
             let files = self.state.files(&caller.context);

@@ -200,15 +200,18 @@ impl Session {
             };
             let (mut edit, mut freeing) = (Edit::new(queue.directory), freed);
             for task in rows::read_indexed(&self.zone, queue.directory, &page).await? {
-                if goes(task.record.time, freeing) {
+                // A copy stands for an unfinished task, so it goes only when all tasks do.
+                let is_spared = task.record.copied_from.is_some() && before != i64::MAX;
+                if goes(task.record.time, freeing) && !is_spared {
                     freeing += task.record.bytes();
                     edit.remove(&task);
                 }
             }
-            if self
-                .commit_tasks(queue, edit, &mut Vec::new())
-                .await?
-                .is_some()
+            if edit.expected.is_empty()
+                || self
+                    .commit_tasks(queue, edit, &mut Vec::new())
+                    .await?
+                    .is_some()
             {
                 (rest.start, freed) = (next_key(&last.key), freeing);
                 queue

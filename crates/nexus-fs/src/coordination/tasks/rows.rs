@@ -149,6 +149,9 @@ pub(super) struct Record {
     /// task or, once the task is done, of the changes to files.
     #[prost(string, optional, tag = "20")]
     pub request: Option<String>,
+    /// For a [copy](super::copies), the home site that had the task. Any change of state clears it.
+    #[prost(uint64, optional, tag = "21")]
+    pub copied_from: Option<u64>,
 }
 
 impl Record {
@@ -166,6 +169,7 @@ impl Record {
 
     pub(super) fn enter(&mut self, state: TaskState, time: i64) {
         (self.state_code, self.time, self.is_delayed) = (state as u32, time, false);
+        self.copied_from = None;
     }
 
     /// Schedules the next attempt, or sets the task aside.
@@ -394,6 +398,11 @@ impl Edit {
     pub(super) fn replace(&mut self, old: &Stored, new: &Record) {
         self.unlist(old);
         self.put(new);
+    }
+
+    pub(super) fn overwrite(&mut self, old: &Stored, new: &Record, payload: Bytes) {
+        self.replace(old, new);
+        self.ops.push(Op::Put(self.payload_row(new), payload));
     }
 
     pub(super) fn lease(&mut self, old: &Stored, new: &Record, head: Head) {

@@ -1,9 +1,10 @@
-//! What the mount does by path when a zone's change feed reports a moved directory or a conflict.
+//! What the mount does by path when a zone's change feed reports a moved directory, a conflict or
+//! a new copy.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use nexus_kernel::Result;
@@ -15,6 +16,8 @@ use crate::zones::WithZones;
 
 /// The size of the set of directories, in words of 64 bits.
 const WORDS: usize = 4096;
+
+static HAS_WARNED: AtomicBool = AtomicBool::new(false);
 
 /// Why a zone may have conflicts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -117,6 +120,25 @@ impl Place {
         }
     }
 
+    /// Opens the copy that has replaced the zone, so that the kernel drops its caches.
+    pub(crate) fn reopen(&self, numbering: u64) {
+        let Some(table) = self.table.upgrade() else {
+            return;
+        };
+        let Some(point) = self.zone else {
+            tracing::error!(
+                "this site's copy of the zone was replaced when it left eventual mode; mount it again"
+            );
+            return;
+        };
+        tokio::spawn(async move {
+            table.close_outdated(point, numbering);
+            if let Err(error) = table.enter(point).await {
+                tracing::warn!(?error, "cannot open the new copy of a mounted zone yet");
+            }
+        });
+    }
+
     /// Finds the zone's folder, which [`look_up`](Self::look_up) needs.
     pub(crate) async fn locate(&self) {
         let Some(table) = self.table.upgrade() else {
@@ -136,6 +158,7 @@ impl Place {
     /// `fs/dcache.c`). Only then does `getcwd` in that directory give the new path.
     ///
     /// Another process must ask. If this one were killed while it waits for itself, it could never end.
+    /// That process gets no environment and only calls `lstat`, which the deadline of requests bounds.
     pub(crate) fn look_up(&self, directory: Ino, path: &str) {
         let is_known = self.table.upgrade().is_some_and(|table| {
             let bit = table.places.bit(directory);
@@ -147,17 +170,20 @@ impl Place {
         let Some(folder) = folder.filter(|_| is_known && is_inside) else {
             return;
         };
-        let asked = Command::new("test")
+        let asked = Command::new("/usr/bin/test")
+            .env_clear()
             .arg("-h")
             .arg(folder.join(path.trim_start_matches('/')))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status();
-        if let Err(error) = asked {
+        if let Err(error) = asked
+            && !HAS_WARNED.swap(true, Ordering::Relaxed)
+        {
             tracing::warn!(
                 %error,
-                "cannot run the program `test`; `getcwd` fails in a directory that another client \
+                "cannot run /usr/bin/test; `getcwd` fails in a directory that another client \
                  has renamed, until its new path is used"
             );
         }
