@@ -2,11 +2,12 @@
 //! and says in their responses how far they have been replicated, and at which sites they do not hold.
 
 use nexus_api::{
-    AcquireLock, AddHook, AskSql, CollectGarbage, Consistency, DeleteUser, ErasePath, Forget,
-    ImportSkills, Merge, NextTask, OffboardUser, RemoveAgent, RemoveHook, ReplicationLevel,
-    RevokeKey, RevokePublicLink, Right, RunRetention, SetPassword, SetQuota, StartJob,
-    SuspendAgent, UpdateKey, UpdateUser, Verb,
+    AcquireLock, AddHook, AskSql, AutomationKind, CollectGarbage, Consistency, DeleteUser,
+    DisableWorkflow, ErasePath, Forget, ImportSkills, Merge, NextTask, OffboardUser, RemoveAgent,
+    RemoveHook, RemoveWebhook, ReplicationLevel, RevokeKey, RevokePublicLink, Right, RunRetention,
+    SetPassword, SetQuota, StartJob, SuspendAgent, UpdateKey, UpdateUser, Verb,
 };
+use nexus_automation::approving_command;
 use nexus_dispatch::requests::{ExportArchive, Raw};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
 use nexus_federation::mechanisms::{RuleKind, Unconfirmed};
@@ -17,29 +18,7 @@ use tokio::time::timeout;
 
 use crate::ServedZone;
 use crate::member::HOLD_MAX;
-
-/// `current` returns the zone's numbering, and whether its mode is being changed. A client must not
-/// learn the numbering during the change, when the former copy may still answer.
-pub(crate) fn check_numbering(
-    request_id: Option<&str>,
-    current: impl FnOnce() -> Option<(u64, bool)>,
-) -> Result<()> {
-    let Some(known) = request_id.and_then(nexus_client::numbering_of) else {
-        return Ok(());
-    };
-    match current().filter(|(current, _)| *current > known) {
-        None => Ok(()),
-        Some((_, true)) => Err(nexus_kernel::Error::unavailable(
-            "this site's copy of the zone is being replaced; try again",
-        )
-        .with(nexus_service_api::RETRY_AFTER_MS, 500)),
-        Some((current, false)) => Err(nexus_kernel::Error::conflict(
-            "this site's copy of the zone was replaced, so its files have other inode numbers; open \
-             them again by path",
-        )
-        .with(nexus_client::NUMBERING, current)),
-    }
-}
+use crate::numbering::check_numbering;
 
 /// The warnings name this many sites and failures, so that they fit into a header.
 const SITES_NAMED_MAX: usize = 16;
@@ -121,11 +100,19 @@ fn rule_of(request: &AnyRequest) -> Option<(RuleKind, &'static str)> {
         (RuleKind::Hook, "nexus hooks add")
     } else if request.get::<RemoveHook>().is_some() {
         (RuleKind::Hook, "nexus hooks remove")
+    } else if request.get::<RemoveWebhook>().is_some() {
+        (RuleKind::Hook, "nexus webhooks remove")
+    } else if request.get::<DisableWorkflow>().is_some() {
+        (RuleKind::Hook, "nexus workflows disable")
     } else if request.get::<SetQuota>().is_some() {
         (RuleKind::Quota, "nexus quotas")
     } else {
         return None;
     })
+}
+
+fn in_zone(zone: &str, command: &str) -> String {
+    command.replacen("nexus", &format!("nexus --zone {zone}"), 1)
 }
 
 fn listed(sites: &[String]) -> String {
@@ -139,7 +126,11 @@ impl ServedZone {
     /// Returns `None` unless the response to a request may have to name other sites.
     pub(crate) fn shared_change(&self, request: &AnyRequest) -> Option<SharedChange> {
         let hook = request.get::<AddHook>().map(|it| it.name.clone());
-        if self.is_root() || self.mode() != Consistency::Eventual {
+        let is_wanted = match request.get::<Forget>() {
+            Some(_) => self.may_have_other_sites(),
+            None => self.mode() == Consistency::Eventual,
+        };
+        if self.is_root() || !is_wanted {
             return None;
         }
         let lifts = request
@@ -191,11 +182,47 @@ impl ServedZone {
         if !outdated.is_empty() {
             gaps.pending.push(format!(
                 "some sites of the eventual zone {zone} ({}) run a version that does not receive this; \
-                 upgrade them, or repeat it there with '{command}'",
-                listed(&outdated)
+                 upgrade them, or repeat it there with '{}'",
+                listed(&outdated),
+                in_zone(zone, command)
             ));
         }
         gaps
+    }
+
+    fn may_have_other_sites(&self) -> bool {
+        let state = self.services.federation.as_ref();
+        self.mode() == Consistency::Eventual || state.is_some_and(|it| it.is_shared())
+    }
+
+    /// Names the places at the zone's sites that an erasure does not reach. No site knows whether another
+    /// has them.
+    pub(crate) fn kept_at_sites(&self) -> Vec<String> {
+        if !self.may_have_other_sites() {
+            return Vec::new();
+        }
+        let zone = &self.app.zone_id;
+        vec![
+            format!(
+                "if the zone {zone} was ever changed from eventual mode, its sites may keep their \
+                 former copies as zones named {zone:.50}-kept-ID; see 'nexus zones list' at each \
+                 site, and erase the data there or destroy that zone"
+            ),
+            format!(
+                "a site of the zone {zone} that is on a database with a bucket keeps the contents from \
+                 before the sharing for its recovery window, or until an erasure in its root zone"
+            ),
+        ]
+    }
+
+    /// Returns whether another zone of this site has replicas at other sites.
+    pub(crate) fn spans_sites(&self, zone: &str) -> bool {
+        if let Some(member) = &self.services.member {
+            return member.is_shared(zone);
+        }
+        let root = self.root_or_self();
+        let state = root.services.federation.as_ref();
+        state.is_some_and(|it| it.spans_sites(zone))
     }
 
     pub(crate) fn mode(&self) -> Consistency {
@@ -284,13 +311,18 @@ impl SharedChange {
         let gaps = self.zone.unconfirmed(self.kind, self.command).await;
         let mut warnings = gaps.pending;
         warnings.extend(gaps.failed.into_iter().take(FAILURES_NAMED_MAX));
+        if self.kind == RuleKind::Erasure {
+            warnings.extend(self.zone.kept_at_sites());
+        }
+        let zone = &self.zone.app.zone_id;
         let advice = match &self.hook {
             Some(name) => format!(
-                "do not enforce the hook until their administrator runs 'nexus hooks approve {name}'"
+                "do not enforce the hook until their administrator runs '{}'",
+                approving_command(zone, AutomationKind::Hook, name)
             ),
             None if self.lifts => format!(
                 "keep any restriction that they have, so lift it at each with '{}'",
-                self.command
+                in_zone(zone, self.command)
             ),
             None => return warnings,
         };
@@ -303,7 +335,6 @@ impl SharedChange {
             // The change has been made, so the request must not fail.
             Err(_) => "if it has any".to_owned(),
         };
-        let zone = &self.zone.app.zone_id;
         warnings.push(format!(
             "the other sites of the zone {zone} ({names}) {advice}"
         ));

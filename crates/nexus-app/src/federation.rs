@@ -395,6 +395,10 @@ impl Node for Neighbours {
         self.zone.handles.close_all().await;
     }
 
+    fn spans_sites(&self, zone: &str) -> bool {
+        self.zone.spans_sites(zone)
+    }
+
     fn is_changing_mode(&self, zone: &str) -> bool {
         self.zone.is_changing_mode(zone)
     }

@@ -27,6 +27,7 @@ mod local;
 mod logins;
 #[doc(hidden)]
 pub mod member;
+mod numbering;
 mod observability;
 mod operations;
 mod paging;

@@ -207,6 +207,10 @@ impl MemberZones {
         self.table.borrow().get(id).map(|it| it.zone.is_shared())
     }
 
+    pub(crate) fn is_shared(&self, name: &str) -> bool {
+        self.has_entry(name, |it| it.zone.is_shared())
+    }
+
     pub(crate) fn is_on_database(&self) -> bool {
         self.policy.replicas == nexus_placement::Replicas::InDatabase
     }
@@ -292,7 +296,7 @@ impl MemberZones {
     /// The same.
     #[doc(hidden)]
     pub fn check_numbering(&self, name: &str, request_id: Option<&str>) -> Result<()> {
-        crate::consistency::check_numbering(request_id, || {
+        crate::numbering::check_numbering(request_id, || {
             let table = self.table.borrow();
             let zone = &table.find(name)?.zone;
             Some((zone.numbering?, zone.is_frozen))

@@ -48,14 +48,14 @@ impl RuleKeeper for ZoneRules {
 
     async fn hooks(&self) -> Result<BTreeMap<String, Option<Bytes>>> {
         let zone = self.zone()?;
-        let all = zone.services.automation()?.hooks.shared_definitions().await;
+        let all = zone.services.automation()?.rules().await;
         Ok(all.into_iter().map(|it| (it.0, Some(it.1))).collect())
     }
 
     async fn receive_hook(&self, name: &str, definition: Option<Bytes>) -> Result<()> {
         let zone = self.zone()?;
-        let hooks = &zone.services.automation()?.hooks;
-        hooks.receive_definition(name, definition).await
+        let automation = zone.services.automation()?;
+        automation.receive_rule(name, definition).await
     }
 
     async fn erase_derived(&self, erasure: TreeErasure) -> Result<Vec<String>> {

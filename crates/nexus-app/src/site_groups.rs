@@ -19,6 +19,11 @@ pub trait SiteGroups: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Fails unless the zone's own bucket, or else the node's, responds within a few seconds.
+    async fn check_bucket(&self, _zone: &ListedZone) -> Result<()> {
+        Ok(())
+    }
+
     /// Checks that the node's settings and the zone's stores allow a group.
     async fn check(&self, zone: &ListedZone) -> Result<()>;
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::ZoneContext;
+use crate::relay::Relay;
 use crate::sealing::open_register;
 use crate::signing::Secret;
 use crate::sites::without_login;
@@ -28,9 +29,8 @@ mod shared;
 mod table;
 
 use endpoint::Endpoint;
-pub use inherited::HookRelay;
 use inherited::InheritedHooks;
-pub(crate) use inherited::{Relay, SentCall, from_base64};
+pub(crate) use inherited::from_base64;
 use plugins::Installed;
 pub(crate) use shared::{check_target, is_url};
 use table::{Hook, Table, Target};

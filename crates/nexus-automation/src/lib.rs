@@ -20,6 +20,8 @@ use nexus_macros::compile_once;
 use nexus_service_api::Settings;
 use nexus_services::register::{Register, Registered};
 
+use crate::sites::approvals::Approvals;
+
 mod answers;
 mod causes;
 mod context;
@@ -29,6 +31,7 @@ mod exporters;
 mod hooks;
 mod mounts;
 mod position;
+mod relay;
 mod sandbox_forks;
 mod sealing;
 mod signing;
@@ -44,12 +47,12 @@ pub use context::{Counts, Dependencies, ZoneContext};
 #[doc(hidden)]
 pub use context::{Dependencies as Means, ZoneContext as Ground};
 pub use exporters::Exporters;
-#[doc(hidden)]
-pub use hooks::HookRelay;
 pub use hooks::Hooks;
 pub use nexus_api::WorkflowTool;
 #[doc(hidden)]
-pub use sites::{ApprovalRequest, OwnSite, SiteList, SiteRelay, without_login};
+pub use relay::{HookRelay, SiteList, SiteRelay};
+#[doc(hidden)]
+pub use sites::{ApprovalRequest, approving_command, requests::OwnSite, without_login};
 pub use webhooks::Webhooks;
 pub use workflows::{Post, Ran, Sandbox, Workflows};
 
@@ -65,7 +68,7 @@ pub struct Automation {
     /// The zone's hooks and plugins.
     pub hooks: Hooks,
     /// Present in the root zone.
-    approvals: Option<sites::Approvals>,
+    approvals: Option<Approvals>,
 }
 
 #[compile_once]
@@ -83,7 +86,7 @@ impl Automation {
         let (workflows, mut approvals) = (Workflows::open(&context).await?, None);
         if context.name == nexus_api::ROOT_ZONE {
             let steps = workflows::OutwardSteps::of(&workflows);
-            approvals = Some(sites::Approvals::open(&context, steps).await?);
+            approvals = Some(Approvals::open(&context, steps).await?);
         }
         Ok(Self {
             workflows,
@@ -107,7 +110,7 @@ impl Automation {
     /// Reports the webhooks, exporters and hooks whose master key the node lacks.
     #[must_use]
     pub fn problems(&self) -> Vec<nexus_api::HealthProblem> {
-        let approvals = self.approvals.as_ref().map(sites::Approvals::problems);
+        let approvals = self.approvals.as_ref().map(Approvals::problems);
         [
             approvals.unwrap_or_default(),
             self.webhooks.problems(),

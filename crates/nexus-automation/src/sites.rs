@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use nexus_api::AutomationKind;
+use nexus_api::quoting::shell_word;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Service};
@@ -20,52 +20,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::context::{ZoneContext, from_ordinal, ordinal};
-use crate::hooks::{Relay, SentCall};
+use crate::context::{ZoneContext, encode, from_ordinal, ordinal};
+use crate::relay::{Relay, SentCall, SentStep, SiteRelay};
 use crate::tree::parsed;
-use crate::workflows::SentStep;
 
-mod approvals;
-mod definition;
+pub(crate) mod approvals;
+pub(crate) mod definition;
 mod leader;
-mod requests;
-
-pub(crate) use approvals::{Approval, Approvals};
-pub use definition::without_login;
-pub(crate) use definition::{Definition, digest_of, name_beside};
-pub use requests::{OwnSite, Request as ApprovalRequest};
+pub(crate) mod requests;
 
 /// How often a step asks whether the zone admits writes again.
 const ADMIT_EVERY: Duration = Duration::from_millis(100);
-
-/// The sites of a zone that can lead it.
-#[derive(Default)]
-pub struct SiteList {
-    /// The id of this site, if the zone has sites.
-    pub own: Option<u64>,
-    /// The ids and names of the others.
-    pub others: Vec<(u64, String)>,
-}
-
-/// Connects the automation of a zone to that of the root zone and of other sites.
-#[async_trait]
-pub trait SiteRelay: Send + Sync + 'static {
-    /// Delivers a message about `zone` to [`Automation::answer`](crate::Automation::answer). The root
-    /// zone's messages go to that zone's leader, and those of any other zone to this site's root zone.
-    async fn ask(&self, zone: &str, message: Value) -> Result<Value>;
-
-    /// Root zone only: delivers a message to [`Automation::answer_site`](crate::Automation::answer_site).
-    async fn ask_site(&self, zone: &str, site: u64, message: Value) -> Result<Value>;
-
-    /// Root zone only: returns the sites of a zone.
-    fn sites(&self, zone: &str) -> Result<SiteList>;
-
-    /// Returns whether this zone is in eventual mode.
-    fn is_eventual(&self) -> bool;
-
-    /// Returns a guard that delays a change of this zone's mode, or `Unavailable` during one.
-    fn admit_write(&self) -> Result<Box<dyn Send>>;
-}
 
 /// What a shared definition does outside the zone.
 #[derive(Serialize, Deserialize)]
@@ -87,6 +52,21 @@ pub(crate) enum Performed {
     Unapproved,
 }
 
+/// Asks this site to approve a definition. The caller must be one of its own administrators.
+#[derive(Serialize, Deserialize)]
+pub struct ApprovalRequest {
+    /// The kind of definition.
+    pub kind: AutomationKind,
+    /// The name, or a workflow's path.
+    pub name: String,
+    /// The URL, program or etag that the definition must have. A login in the URL stays at this site.
+    pub target: Option<String>,
+    /// Whether the caller administers the root zone, and may therefore use its credentials.
+    pub is_root_administrator: bool,
+    /// Whether to find out which other sites have not approved the definition.
+    pub asks_others: bool,
+}
+
 /// A message to a root zone. Only the zones of its own site can send one.
 #[derive(Serialize, Deserialize)]
 enum ToRoot {
@@ -106,6 +86,8 @@ enum ToRoot {
     /// Returns the names of the shared definitions that this site has not approved.
     Unapproved(AutomationKind),
     Withdraw(AutomationKind, String),
+    /// Deletes the approvals of the definitions that the zone no longer has.
+    Prune,
     Rotate {
         webhook: String,
         overlap_seconds: Option<u64>,
@@ -115,23 +97,11 @@ enum ToRoot {
     HasKey(String),
 }
 
-/// A message to a zone's leader. While the zone is shared, any site can send one.
+/// The messages that a root zone accepts: its own, and those that it passes on to a zone's leader.
 #[derive(Serialize, Deserialize)]
-enum ToLeader {
-    /// Returns the kind, name and digest of each shared definition.
-    Index,
-    Find(AutomationKind, String),
-    /// Reports all the digests that a site has approved.
-    Announce(Option<u64>, BTreeSet<String>),
-    /// Adds a definition from a copy of the zone that was replaced, unless the zone has it.
-    Offer(String, Box<Definition>),
-    /// Returns approvals for the definitions that are not shared yet, and the fingerprints of the
-    /// zone's admin keys.
-    Export,
-    /// Makes all definitions shared.
-    Share,
-    CheckTrigger(String),
-    Trigger(requests::SentPost),
+enum Addressed<L> {
+    Root(ToRoot),
+    Leader(L),
 }
 
 /// The digests that a site says it has approved. They only tell the leader which sites to ask.
@@ -159,10 +129,43 @@ pub(crate) struct Sites {
     loading: tokio::sync::Mutex<()>,
 }
 
-pub(crate) fn unapproved(kind: AutomationKind) -> Error {
+/// Approvals are stored under their digests, so the form of `parts` must never change.
+pub(crate) fn digest_of(kind: &str, parts: &impl Serialize) -> String {
+    blake3::hash(&encode(&(kind, parts))).to_string()
+}
+
+/// Removes the user name and password from a URL. The name of a program stays as it is.
+#[must_use]
+pub fn without_login(target: &str) -> String {
+    let Some((scheme, rest)) = target.split_once("://") else {
+        return target.to_owned();
+    };
+    let user_end = rest[..rest.find('/').unwrap_or(rest.len())].rfind('@');
+    format!("{scheme}://{}", &rest[user_end.map_or(0, |at| at + 1)..])
+}
+
+/// Returns the name for a definition whose own name is taken.
+pub(crate) fn name_beside(name: &str, digest: &str) -> String {
+    format!("{name:.54}-{digest:.8}")
+}
+
+/// Returns the command that approves a definition, in a form that can be pasted at any site.
+#[doc(hidden)]
+#[must_use]
+pub fn approving_command(zone: &str, kind: AutomationKind, name: &str) -> String {
+    // The pattern is `nexus NOUN VERB PLACEHOLDER`.
+    let words = Vec::from_iter(kind.approving_command().split(' ').skip(1).take(2));
+    format!(
+        "nexus --zone {zone} {} {}",
+        words.join(" "),
+        shell_word(name)
+    )
+}
+
+pub(crate) fn unapproved_workflow(context: &ZoneContext, path: &str) -> Error {
     Error::denied(format!(
         "no site has approved this; an administrator can run `{}`",
-        kind.approving_command()
+        approving_command(&context.name, AutomationKind::Workflow, path)
     ))
 }
 
@@ -190,7 +193,7 @@ impl Sites {
     }
 
     async fn ask_root<T: DeserializeOwned>(&self, message: ToRoot) -> Result<T> {
-        let message = json!(requests::Addressed::Root(message));
+        let message = json!(Addressed::<()>::Root(message));
         parsed(self.relay.get()?.ask(&self.zone, message).await?)
     }
 

@@ -10,7 +10,7 @@ use nexus_api::{
 use nexus_fs::{FeedQuery, ProgressEdits, Session};
 use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::Service;
+use nexus_service_api::{Context, Service};
 use nexus_services::register::{Register, Registered, check_label};
 use nexus_services::vault::StoredSecret;
 use serde::{Deserialize, Serialize};
@@ -231,7 +231,13 @@ impl Webhooks {
     pub async fn remove(&self, files: &Session, name: &str) -> Result<Subscription> {
         let _alone = self.changing.lock().await;
         let (webhook, status) = (self.find(files, name).await?, self.tasks.status(name));
-        self.all.remove(files.context(), name).await?;
+        self.end(files.context(), name, &webhook).await?;
+        Ok(webhook.of.to_api(name, status))
+    }
+
+    /// The caller holds `changing`.
+    async fn end(&self, who: &Context, name: &str, webhook: &Webhook) -> Result<()> {
+        self.all.remove(who, name).await?;
         self.tasks.stop(name).await;
         mounts::forget(&self.context, &webhook.of.id).await?;
         let mut edits = ProgressEdits::default();
@@ -241,7 +247,7 @@ impl Webhooks {
             .journal()
             .commit(edits, Durability::Relaxed)
             .await?;
-        Ok(webhook.of.to_api(name, status))
+        Ok(())
     }
 
     /// Replaces a webhook's signing secret. The result includes the new secret.

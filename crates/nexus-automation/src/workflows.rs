@@ -54,7 +54,7 @@ mod triggers;
 pub use command::{Ran, Sandbox};
 pub use posts::Post;
 pub(crate) use run::{causes_of, trace};
-pub(crate) use runner::{OutwardSteps, SentStep};
+pub(crate) use runner::OutwardSteps;
 
 pub(crate) use catalog::EnabledRecord;
 use catalog::{Catalog, CommandsAllowed};

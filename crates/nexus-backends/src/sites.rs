@@ -128,7 +128,7 @@ impl Groups {
                 }
             }
         };
-        let error = with_advice(error).with("zone", &zone.name);
+        let error = with_advice(error, &zone.name).with("zone", &zone.name);
         tracing::error!(%error, "this site's replica of a zone has stopped");
         state.stop().await;
         *state = State::Failed(Instant::now(), error.to_not_applied());
@@ -137,13 +137,16 @@ impl Groups {
 }
 
 /// The driver's own advice is meant for the members of a cluster.
-fn with_advice(error: Error) -> Error {
+fn with_advice(error: Error, zone: &str) -> Error {
     match error.kind() {
+        Kind::Conflict if error.message().contains(" ZONE`") => {
+            Error::conflict(error.message().replace(" ZONE`", &format!(" {zone}`")))
+        }
         Kind::Conflict => error,
-        Kind::PermissionDenied => Error::denied(
-            "this site was removed from the zone; `nexus zones leave --force` keeps its copy as an \
-             ordinary zone",
-        ),
+        Kind::PermissionDenied => Error::denied(format!(
+            "this site was removed from the zone; `nexus zones leave --force {zone}` keeps its copy \
+             as an ordinary zone"
+        )),
         _ => Error::unavailable(
             "this site's replica of the zone has stopped, and restarts by itself; check the disk's \
              free space, the bucket if there is one, and the port in `sites.address`",
@@ -169,6 +172,10 @@ impl SiteGroups for Groups {
     async fn check(&self, zone: &ListedZone) -> Result<()> {
         let checked = self.check_node().await;
         checked.map_err(|error| error.with("zone", &zone.name))
+    }
+
+    async fn check_bucket(&self, zone: &ListedZone) -> Result<()> {
+        crate::bucket::replica::check(&self.config, zone).await
     }
 
     async fn check_node(&self) -> Result<()> {

@@ -32,8 +32,9 @@ pub(crate) fn mark_damage(error: Error) -> Error {
 pub(crate) fn rolled_back() -> Error {
     Error::conflict(
         "this site's copy of the zone was restored from a backup or an old copy of its data \
-         folder, so it must not vote; run `nexus zones remove-site` at another site and `nexus \
-         zones leave --force` here, then join again",
+         folder, so it must not vote; run `nexus zones leave --force ZONE` here; if only one other \
+         site remains, run that there too, and otherwise remove this site at another; then join \
+         again",
     )
 }
 

@@ -88,7 +88,20 @@ pub(crate) struct RelaxedWrites {
     pub is_incomplete: AtomicBool,
 }
 
+/// Separates the random part of a reference's id from the site.
+pub(crate) const AT_SITE: char = '@';
+
+/// Returns the site that made a reference, if it is for a mount in a zone that spans sites.
+pub(crate) fn site_of(reference: &str) -> Option<&str> {
+    reference.split_once(AT_SITE).map(|(_, site)| site)
+}
+
 impl MountRecord {
+    /// Returns the site that made the mount, if the zone spanned sites at that time.
+    pub(crate) fn site(&self) -> Option<&str> {
+        site_of(&self.reference)
+    }
+
     /// Returns whether the target follows the rules above the mount point.
     pub(crate) fn is_subzone(&self) -> bool {
         // Another site may have written the row.

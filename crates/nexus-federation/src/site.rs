@@ -120,6 +120,11 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether a zone has replicas at other sites.
+    fn spans_sites(&self, _zone: &str) -> bool {
+        false
+    }
+
     /// Returns whether a member runs a version that could not open a zone that has used the feature.
     async fn has_older_member(&self, _feature: Feature) -> bool {
         false

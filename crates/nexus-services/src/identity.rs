@@ -56,6 +56,7 @@ pub use key_logins::{LOGIN_LINK_SECONDS, LoginRequest, LoginSecret, LoginStep};
 pub use oauth::{Consent, OAuth, TokenRequest, Tokens};
 pub use oauth_tokens::is_oauth_token;
 pub use people::{People, Voucher};
+pub(crate) use revocations::LINKS;
 #[doc(hidden)]
 pub use revocations::{LINK_CREDENTIAL, row_of_credential};
 pub use s3_credentials::{S3Holder, zone_of_access_key};

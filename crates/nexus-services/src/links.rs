@@ -13,7 +13,7 @@ use nexus_service_api::{Context, Principal, Rights, Service};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::identity::{People, Voucher, random_text};
+use crate::identity::{LINKS, People, Voucher, random_text};
 use crate::prefix::{Place, place, place_for};
 use crate::register::{Register, Registered};
 use crate::sharing::Shares;
@@ -63,10 +63,7 @@ pub(crate) struct Link {
 }
 
 impl Registered for Link {
-    const SERVICE: Service = Service {
-        name: "links",
-        secret: true,
-    };
+    const SERVICE: Service = LINKS;
     const NOUN: &'static str = "link";
 }
 

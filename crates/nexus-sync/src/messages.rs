@@ -30,7 +30,7 @@ pub(crate) struct Request {
     #[prost(oneof = "Question", tags = "2, 3, 4, 5, 6, 7")]
     pub question: Option<Question>,
     /// Whether the sender's version knows units.
-    #[prost(bool, tag = "20")]
+    #[prost(bool, tag = "15")]
     pub knows_units: bool,
 }
 

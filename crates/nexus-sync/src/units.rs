@@ -22,7 +22,8 @@ pub(crate) const MEMBERS_MAX: usize = 4_096;
 const GIT_STORES: [&str; 4] = [GIT_OBJECTS, "annex", "lfs", "modules"];
 /// The files in which git only notes its last command.
 const GIT_NOTES: [&str; 4] = ["COMMIT_EDITMSG", "FETCH_HEAD", "gc.log", "gc.pid"];
-const WAL: &str = LOGS[0];
+pub(crate) const GIT_LOCK: &str = ".lock";
+pub(crate) const WAL: &str = LOGS[0];
 pub(crate) const JOURNAL: &str = LOGS[1];
 
 /// An entry of a unit.
@@ -113,7 +114,7 @@ impl<'a> Shape<'a> {
 
     /// Returns whether a file only coordinates the programs of one machine.
     pub(crate) fn is_lock(self, entry: &Member) -> bool {
-        let ending = if self.is_database() { "-shm" } else { ".lock" };
+        let ending = if self.is_database() { "-shm" } else { GIT_LOCK };
         !entry.is_directory() && entry.name.ends_with(ending)
     }
 
@@ -135,19 +136,14 @@ impl<'a> Shape<'a> {
         Bytes::copy_from_slice(&Etag::of(HashAlgorithm::Blake3, &all).to_bytes())
     }
 
-    /// Returns whether a change counts as later work. In a repository, staging, fetching and configuring
-    /// must not beat a commit.
+    /// Returns whether a change counts as later work. In a repository, that takes a branch with a new commit.
     pub(crate) fn is_work(self, [old, new]: [&[Member]; 2]) -> bool {
-        let commits = |members| {
-            let is_ref = |name: &str| {
-                [GIT_HEAD, "packed-refs"].contains(&name)
-                    || name.starts_with("refs/") && !name.starts_with("refs/remotes/")
-            };
-            let refs =
-                <[Member]>::iter(members).filter(|it| !it.is_directory() && is_ref(&it.name));
-            Vec::from_iter(refs.map(|it| (&it.name, &it.value.etag)))
+        let tips = |members| {
+            let all = <[Member]>::iter(members).filter(|it| !it.is_directory());
+            let branches = all.filter(|it| it.name.starts_with("refs/heads/"));
+            BTreeSet::from_iter(branches.map(|it| &it.value.etag))
         };
-        self.is_database() || commits(old) != commits(new)
+        self.is_database() || !tips(new).is_subset(&tips(old))
     }
 
     /// Returns whether a database has only begun a transaction, or is moving its log into its file.

@@ -48,7 +48,7 @@ fn admin_key(sites: &Sites, site: usize) -> String {
 fn warnings(cli: &Cli, line: &str) -> String {
     let output = cli.run(line.split(' '));
     assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stderr).unwrap()
+    String::from_utf8(output.stderr).expect("the output is text")
 }
 
 fn refuses(cli: &Cli) -> bool {
@@ -102,6 +102,9 @@ fn only_a_site_that_approved_a_definition_runs_it() {
     assert_eq!(steps.next().1, "a.md");
     until(&first, "cat /index", |text| text == "a.md;");
 
+    ok(&second, "webhooks approve old");
+    ok(&first, "workflows allow /.nexus/workflows/index.yaml");
+
     // With a copy each, a site runs only what it has approved itself.
     ok(&sites.cli(0), "zones consistency team eventual");
     assert!(refuses(&second) && !refuses(&first));
@@ -109,6 +112,23 @@ fn only_a_site_that_approved_a_definition_runs_it() {
     assert!(refuses(&first));
     ok(&second, "hooks remove guard");
     assert!(!refuses(&second));
+
+    // What has ended at one site ends at the other, and no approval brings it back.
+    ok(&first, "webhooks remove old");
+    ok(&second, "workflows disable /.nexus/workflows/index.yaml");
+    sites.settle("team");
+    for mode in ["eventual", "strong"] {
+        if mode == "strong" {
+            ok(&sites.cli(0), "zones consistency team strong");
+            write(&sites, 0, "/team/elected", "x");
+        }
+        for cli in [&first, &second] {
+            assert!(!ok(cli, "hooks list").contains("guard"), "{mode}");
+            assert!(!ok(cli, "webhooks list").contains(&events.url), "{mode}");
+            assert!(!ok(cli, "workflows list").contains("enabled"), "{mode}");
+        }
+    }
+    assert_has(&ok(&first, "erase --yes /news"), "team-kept-ID");
 }
 
 #[test]

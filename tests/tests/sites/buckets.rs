@@ -76,6 +76,12 @@ fn each_site_keeps_its_own_bucket_and_outlasts_its_outage() {
         retry_after: None,
     });
     write(&sites.node(0).http(), "during");
+    let problems = sites.status("team", 0)["problems"].to_string();
+    assert_has(&problems, "cannot reach its bucket");
+    let refusal = sites
+        .cli(1)
+        .fails("zones consistency team eventual".split(' '));
+    assert_has(&refusal, "cannot reach its bucket");
     await_status(&sites, 0, "uploads to its bucket fail");
     write(&sites.node(1).http(), "later");
     let all = ["old", "new", "during", "later"];

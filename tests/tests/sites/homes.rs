@@ -97,12 +97,25 @@ fn a_change_of_mode_neither_loses_a_task_nor_repeats_it() {
     let [a, b] = [0, 1].map(|at| sites.cli(at));
     let id = ok(&a, "--zone team tasks submit / 7");
     ok(&b, "zones consistency team eventual");
+    let cancelled = ok(&b, "--zone team tasks submit / 8");
+    let late = ok(&a, "--zone team tasks submit / 9");
+    ok(&a, "zones wait /team");
+    ok(&b, &format!("--zone team tasks cancel / {cancelled}"));
     let show = format!("--zone team tasks show / {id}");
     assert!(ok(&b, &show).contains("waiting"));
     refused(&b, "zones consistency team strong", "unfinished tasks");
 
     // The other site's copy of the task dates from strong mode, and must not run by itself.
-    ok(&b, "zones remove-site team a");
+    let status = b.ok("zones remove-site team a --json".split(' '));
+    assert!(
+        status.contains("`nexus --zone team tasks queues`"),
+        "{status}"
+    );
+    let tasks = ok(&b, "--zone team tasks list /");
+    assert!(
+        tasks.contains(&late) && !tasks.contains(&cancelled),
+        "{tasks}"
+    );
     b.fails("--zone team tasks next /".split(' '));
     ok(&b, &format!("--zone team tasks retry / {id}"));
     assert!(ok(&b, "--zone team tasks next /").starts_with(&id));

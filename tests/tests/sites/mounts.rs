@@ -33,9 +33,9 @@ fn a_mount_works_only_at_the_site_that_made_it() {
         write(&sites, site, &format!("/team/{own}/f"), &own);
         assert_eq!(ok(&root, "--zone inner cat /f"), own);
         assert_eq!(ok(&boss, &format!("cat /{own}/f")), own);
-        ok(&root, &format!("cp /team/{own}/f /team/from-{own}"));
+        ok(&root, &format!("cp nx:/team/{own}/f nx:/team/from-{own}"));
         assert_eq!(read(&sites, 1 - site, &format!("/team/from-{own}")), own);
-        ok(&boss, &format!("cp /common /{own}/common"));
+        ok(&boss, &format!("cp nx:/common nx:/{own}/common"));
         ok(&boss, &format!("mv /{own}/common /moved-{own}"));
         for line in [format!("cat /{other}/f"), format!("mkdir /{other}/d")] {
             refused(&boss, &line, "only at the site that made it");
@@ -49,6 +49,16 @@ fn a_mount_works_only_at_the_site_that_made_it() {
             &String::from_utf8_lossy(&listed.stderr),
             &format!("not included (/{other})"),
         );
+        for line in [
+            "grep common /team",
+            "grep common /",
+            "glob **/f /team",
+            "du /team",
+        ] {
+            let warned = root.run(line.split(' ')).stderr;
+            let warned = String::from_utf8_lossy(&warned);
+            assert_has(&warned, &format!("not included (/team/{other})"));
+        }
         let mounts = ok(&root, "zones mounts");
         assert_eq!(mounts.matches("only at the site").count(), 1, "{mounts}");
         refused(
@@ -73,31 +83,31 @@ fn a_directory_is_shared_as_equals_in_one_step_on_each_side() {
     let sites = Sites::start(2);
     let (a, b) = (sites.cli(0), sites.cli(1));
     for directory in ["plans", "specs", "public"] {
-        ok(&a, &format!("mkdir -p /work/{directory}"));
-        write(&sites, 0, &format!("/work/{directory}/f"), directory);
+        ok(&a, &format!("mkdir -p /office/{directory}"));
+        write(&sites, 0, &format!("/office/{directory}/f"), directory);
     }
     refused(
         &a,
-        "zones share /work/plans --replica --known-as A!",
+        "zones share /office/plans --replica --known-as A!",
         "lower-case",
     );
     assert_eq!(ok(&a, "zones mounts"), "");
-    ok(&a, "zones share /work/plans --replica");
-    let invitation = ok(&a, "zones share /work/plans --replica");
+    ok(&a, "zones share /office/plans --replica");
+    let invitation = ok(&a, "zones share /office/plans --replica");
     ok(&b, &format!("mount /plans {invitation} --replica"));
     assert_eq!(read(&sites, 1, "/plans/f"), "plans");
 
     // A peer needs no invitation, but an offer.
-    let invitation = ok(&a, "zones share /work/public --peer b");
+    let invitation = ok(&a, "zones share /office/public --peer b");
     ok(&b, &format!("zones join {invitation} /public --peer a"));
-    ok(&a, "zones share /work/specs --replica --peer c");
+    ok(&a, "zones share /office/specs --replica --peer c");
     refused(
         &b,
-        "mount /specs a:/work/specs --replica",
+        "mount /specs a:/office/specs --replica",
         "has not offered",
     );
-    ok(&a, "zones share /work/specs --replica --peer b");
-    ok(&b, "mount /specs a:/work/specs --replica");
+    ok(&a, "zones share /office/specs --replica --peer b");
+    ok(&b, "mount /specs a:/office/specs --replica");
     write(&sites, 1, "/specs/f", "edited");
-    assert_eq!(read(&sites, 0, "/work/specs/f"), "edited");
+    assert_eq!(read(&sites, 0, "/office/specs/f"), "edited");
 }

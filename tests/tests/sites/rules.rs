@@ -145,8 +145,10 @@ fn new_quotas_and_approved_hooks_hold_wherever_a_write_is_made() {
 
     let added = run(0, "hooks add guard guard --before write --timeout 20s");
     assert_has(&added, "(b) do not enforce");
+    assert_has(&added, "'nexus --zone team hooks approve guard'");
     sites.settle("team");
     run(1, "write /f password");
+    assert_has(&run(1, "hooks list"), " 0 calls");
     run(1, "hooks approve guard");
     refuses("write /g password");
     run(0, "hooks remove guard");

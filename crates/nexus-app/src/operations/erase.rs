@@ -69,6 +69,7 @@ async fn finish(call: Call, erasure: TreeErasure) -> Result<EraseReport> {
         }
         report.out_of_reach.push(KEPT_FOR_SITES.to_owned());
     }
+    report.out_of_reach.extend(call.zone()?.kept_at_sites());
     report.out_of_reach.dedup();
     report.out_of_reach.extend(OUT_OF_REACH.map(String::from));
     Ok(report)

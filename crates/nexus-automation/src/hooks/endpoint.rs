@@ -10,7 +10,6 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use nexus_api::AutomationKind;
 use nexus_kernel::{Error, Result};
 use nexus_resources::{Capacity, FairSemaphore};
 use nexus_service_api::{HookCall, Verdict};
@@ -23,7 +22,6 @@ use tokio::process::Command;
 
 use crate::context::{ZoneContext, encode};
 use crate::signing::{OutgoingMessage, Secret};
-use crate::sites::unapproved;
 
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 /// The exit status with which a program rejects the operation.
@@ -126,7 +124,7 @@ impl Endpoint {
                     }
                 }
             }
-            Self::Shared { .. } => return Err(unapproved(AutomationKind::Hook)),
+            Self::Shared { .. } => return Err(Error::denied("no site has approved this hook")),
         };
         match call.before {
             true => verdict(&answer),

@@ -1,9 +1,8 @@
 //! The hooks that a subzone follows. It stores only when each is called, and passes the call up to the
 //! zone in which the hook was added. Secrets, code and counters stay there.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -17,22 +16,10 @@ use serde_json::{Value, json};
 
 use super::table::{ACTIONS, Hook, Target};
 use super::{Hooks, Rule};
-use crate::sites::{SiteRelay, check_not_confined};
+use crate::relay::{HookRelay, Relay, SentCall};
+use crate::sites::check_not_confined;
 
 const ROW: &str = "parent";
-
-/// Carries messages between the hooks of a zone and those of its subzones.
-#[async_trait]
-pub trait HookRelay: SiteRelay {
-    /// Delivers a message to [`Hooks::answer_subzone`] in the parent zone.
-    async fn ask_parent(&self, message: Value) -> Result<Value>;
-
-    /// Delivers a message to [`Hooks::answer_parent`] in the subzone that is mounted at an inode.
-    async fn ask_subzone(&self, who: &Context, point: u64, message: Value) -> Result<Value>;
-}
-
-#[derive(Clone, Default)]
-pub(crate) struct Relay(pub Arc<OnceLock<Box<dyn HookRelay>>>);
 
 /// The zone in which a hook was added.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -65,20 +52,6 @@ impl Registered for InheritedHooks {
     };
     const NOUN: &'static str = "inherited hooks";
     const BYTES_MAX: usize = 512 << 10;
-}
-
-/// A [`HookCall`] with the paths and names of the subzone that sends it.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct SentCall {
-    zone: String,
-    hook: String,
-    before: bool,
-    action: String,
-    path: String,
-    old_path: Option<String>,
-    actor: String,
-    size: u64,
-    content: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -173,13 +146,6 @@ fn actor_above(parent: &str, subzone: &str, actor: &str) -> String {
 }
 
 impl Relay {
-    pub(crate) fn get(&self) -> Result<&dyn HookRelay> {
-        let relay = self.0.get().map(|relay| &**relay);
-        relay.ok_or_else(|| {
-            Error::unavailable("the other zones cannot be reached; use a node that serves them")
-        })
-    }
-
     pub(super) async fn call(
         &self,
         origin: &Origin,

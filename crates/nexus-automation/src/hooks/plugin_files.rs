@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Hooks;
-use super::inherited::{Relay, from_base64, parse};
+use super::inherited::{from_base64, parse};
 use super::table::IN_A_HOOK;
+use crate::relay::Relay;
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Wanted {

@@ -19,11 +19,11 @@ use nexus_services::task::run_to_completion;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
-use super::inherited::Relay;
 use super::plugin_files::Wanted;
 use super::table::{Hook, IN_A_HOOK, Target};
 use super::{Hooks, Rule, TIMEOUT};
 use crate::context::{Owner, ZoneContext};
+use crate::relay::Relay;
 use crate::yaml::{self, YamlDuration, unknown};
 
 const PLUGINS_MAX: usize = 32;

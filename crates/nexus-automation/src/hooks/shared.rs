@@ -12,11 +12,13 @@ use nexus_services::register::{Registered, check_label};
 use serde_json::{Value, json};
 
 use super::endpoint::{Endpoint, program};
-use super::inherited::{SentCall, SentVerdict, parse};
+use super::inherited::{SentVerdict, parse};
 use super::table::is_read;
 use super::{HOOKS_MAX, HookRegistration, Hooks, Rule, too_many};
 use crate::context::{ZoneContext, encode};
-use crate::sites::{Approval, Definition, Job, Performed, digest_of, name_beside, without_login};
+use crate::relay::SentCall;
+use crate::sites::definition::{Approval, Definition};
+use crate::sites::{Job, Performed, digest_of, name_beside, without_login};
 
 /// The name of a program has no slash.
 pub(crate) fn is_url(target: &str) -> bool {
@@ -85,17 +87,17 @@ impl HookRegistration {
         (self.is_shared() || context.means.is_confined).then(|| self.shared(name))
     }
 
-    /// Has the hook called by a site that approved it. A hook that none has approved allows everything.
+    /// Has the hook called by a site that approved it. Returns `None` if none has.
     pub(super) async fn call_shared(
         &self,
         context: &ZoneContext,
         call: &HookCall,
-    ) -> Result<Verdict> {
+    ) -> Result<Option<Verdict>> {
         let job = Job::Hook(SentCall::of(&context.name, "", call));
         match context.sites().perform(self.digest(), job).await? {
-            Performed::Done(verdict) => parse::<SentVerdict>(verdict)?.into_verdict(),
+            Performed::Done(verdict) => parse::<SentVerdict>(verdict)?.into_verdict().map(Some),
             Performed::Failed(why) => Err(Error::unavailable(why)),
-            Performed::Unapproved => Ok(Verdict::Allow),
+            Performed::Unapproved => Ok(None),
         }
     }
 
@@ -131,8 +133,7 @@ impl HookRegistration {
 impl Hooks {
     /// Returns the definitions of the hooks without their secrets, for the other sites of an eventual zone.
     /// It leaves out the hooks that are local to this site.
-    #[doc(hidden)]
-    pub async fn shared_definitions(&self) -> BTreeMap<String, Bytes> {
+    pub(crate) async fn shared_definitions(&self) -> BTreeMap<String, Bytes> {
         // A hook's commit may be in the log before it is in memory.
         let _alone = self.changing.lock().await;
         let all = self.added.all();
@@ -146,8 +147,11 @@ impl Hooks {
 
     /// Stores one of another site's [definitions](Self::shared_definitions). The hook runs once this site
     /// has approved it. Fails if a local hook has the name, and never changes that one.
-    #[doc(hidden)]
-    pub async fn receive_definition(&self, name: &str, definition: Option<Bytes>) -> Result<()> {
+    pub(crate) async fn receive_definition(
+        &self,
+        name: &str,
+        definition: Option<Bytes>,
+    ) -> Result<()> {
         let read = |bytes: Bytes| serde_json::from_slice::<HookRegistration>(&bytes);
         let new = definition.map(read).transpose().map_err(|_| {
             Error::unsupported("another site's hook cannot be read; run one release at all sites")

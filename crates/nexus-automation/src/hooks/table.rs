@@ -17,10 +17,11 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::endpoint::Endpoint;
-use super::inherited::{Inherited, Origin, Relay, within};
+use super::inherited::{Inherited, Origin, within};
 use super::plugins::LoadedPlugin;
 use super::{HookRegistration, Rule};
 use crate::context::{Counts, Dependencies, ZoneContext, truncated_to};
+use crate::relay::Relay;
 use crate::sandbox_forks::Refusals;
 use crate::yaml::unknown;
 
@@ -156,7 +157,12 @@ impl Hook {
                         .call(context, &context.name, call, self.rule.timeout)
                         .await
                 }
-                Target::Shared(context, hook) => hook.call_shared(context, call).await,
+                Target::Shared(context, hook) => {
+                    let verdict = hook.call_shared(context, call).await?;
+                    // A hook that no site has approved was not called, and allows everything.
+                    self.calls.fetch_sub(u64::from(verdict.is_none()), Relaxed);
+                    Ok(verdict.unwrap_or(Verdict::Allow))
+                }
                 Target::Plugin(plugin) => plugin.hook(call).await,
                 Target::Parent(relay, origin) => relay.call(origin, &self.name, call).await,
             }

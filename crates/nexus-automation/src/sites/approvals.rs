@@ -11,7 +11,6 @@ use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Service};
 use nexus_services::register::{Register, Registered};
-use nexus_services::vault::StoredSecret;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -19,8 +18,9 @@ use serde_json::{Value, json};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
-use super::requests::{Addressed, Approved, Request};
-use super::{Definition, Job, Performed, ToLeader, ToRoot, without_login};
+use super::definition::{Approval, Definition};
+use super::requests::{Approved, ToLeader};
+use super::{Addressed, ApprovalRequest, Job, Performed, ToRoot, approving_command, without_login};
 use crate::context::ZoneContext;
 use crate::sealing::open_register;
 use crate::signing::Secret;
@@ -32,52 +32,6 @@ use crate::{hooks, webhooks};
 /// The digests of one zone must fit into one row of that zone.
 const OF_ZONE_MAX: usize = 3_000;
 const PROBE_WITHIN: Duration = Duration::from_secs(2);
-
-/// The row is named `ZONE/DIGEST`.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Approval {
-    pub name: String,
-    pub definition: Definition,
-    /// The definition's target, with the login that a URL has at this site.
-    pub target: String,
-    pub secret: Option<StoredSecret>,
-    /// A webhook's previous secret, and the time until which it is also used.
-    pub old_secret: Option<(StoredSecret, i64)>,
-    /// Whether a workflow may read the credentials of the root zone.
-    pub uses_credentials: bool,
-}
-
-impl Approval {
-    /// Returns an approval without secrets.
-    pub(crate) fn of(name: &str, definition: Definition) -> Self {
-        Self {
-            name: name.to_owned(),
-            target: definition.target(),
-            definition,
-            secret: None,
-            old_secret: None,
-            uses_credentials: false,
-        }
-    }
-
-    fn reseal(&mut self, context: &ZoneContext) -> bool {
-        let old = self.old_secret.iter_mut().map(|(old, _)| old);
-        let mut has_changed = false;
-        for secret in self.secret.iter_mut().chain(old) {
-            has_changed |= secret.reseal(&context.vault, &self.target);
-        }
-        has_changed
-    }
-}
-
-impl Registered for Approval {
-    const SERVICE: Service = Service {
-        name: "approvals",
-        secret: true,
-    };
-    const NOUN: &'static str = "approval";
-    const BYTES_MAX: usize = 96 << 10;
-}
 
 /// The fingerprints of the admin keys that this site has created in the zone that names the row.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -184,7 +138,7 @@ impl Approvals {
         self.store(zone, changes).await
     }
 
-    pub(super) async fn answer(&self, zone: &str, message: Addressed) -> Result<Value> {
+    pub(super) async fn answer(&self, zone: &str, message: Addressed<ToLeader>) -> Result<Value> {
         let message = match message {
             Addressed::Root(message) => message,
             Addressed::Leader(message) => return self.ask_leader(zone, message).await,
@@ -211,6 +165,11 @@ impl Approvals {
                 Ok(waits.map(|it| it.1).collect())
             }
             ToRoot::Withdraw(kind, name) => reply(self.withdraw(zone, kind, &name).await),
+            ToRoot::Prune => {
+                let _turn = self.turn(zone).await;
+                self.prune(zone).await?;
+                reply(self.announce(zone).await)
+            }
             ToRoot::Rotate {
                 webhook,
                 overlap_seconds,
@@ -253,7 +212,7 @@ impl Approvals {
     }
 
     #[compile_once]
-    async fn approve(&self, zone: &str, request: Request) -> Result<Approved> {
+    async fn approve(&self, zone: &str, request: ApprovalRequest) -> Result<Approved> {
         let turn = self.turn(zone).await;
         self.prune(zone).await?;
         let definition = self.find(zone, request.kind, &request.name).await?;
@@ -284,7 +243,7 @@ impl Approvals {
         let secret = secret.map(|it| Secret::open(&self.context, &approval.target, it));
         let secret = secret.transpose()?.map(|it| it.reveal());
         let warnings = match request.asks_others {
-            true => self.warnings(zone, request.kind, &digest).await?,
+            true => self.warnings(zone, &request, &digest).await?,
             false => Vec::new(),
         };
         Ok(Approved {
@@ -297,7 +256,7 @@ impl Approvals {
     fn new_approval(
         &self,
         zone: &str,
-        request: &Request,
+        request: &ApprovalRequest,
         definition: Definition,
         target: Option<&str>,
     ) -> Result<Approval> {
@@ -329,7 +288,7 @@ impl Approvals {
     async fn warnings(
         &self,
         zone: &str,
-        kind: AutomationKind,
+        request: &ApprovalRequest,
         digest: &str,
     ) -> Result<Vec<String>> {
         let others = self.context.sites().relay.get()?.sites(zone)?.others;
@@ -352,7 +311,7 @@ impl Approvals {
                 "this is not approved at the other sites of the zone {zone} ({}), so it runs here \
                  for them, and only while this site can be reached; run '{}' at each",
                 waiting.join(", "),
-                kind.approving_command()
+                approving_command(zone, request.kind, &request.name)
             ));
         }
         if !older.is_empty() {

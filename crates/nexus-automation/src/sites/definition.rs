@@ -1,9 +1,12 @@
-//! The shared form of a hook, webhook or workflow, and the digest to which an approval is bound.
+//! The shared form of a hook, webhook or workflow, and a site's approval of it.
 
 use nexus_api::AutomationKind;
+use nexus_service_api::Service;
+use nexus_services::register::Registered;
+use nexus_services::vault::StoredSecret;
 use serde::{Deserialize, Serialize};
 
-use crate::context::encode;
+use crate::context::ZoneContext;
 use crate::hooks::HookRegistration;
 use crate::subscription::SubscriptionSpec;
 use crate::workflows::EnabledRecord;
@@ -45,22 +48,48 @@ impl Definition {
     }
 }
 
-/// Approvals are stored under their digests, so the form of `parts` must never change.
-pub(crate) fn digest_of(kind: &str, parts: &impl Serialize) -> String {
-    blake3::hash(&encode(&(kind, parts))).to_string()
+/// The row is named `ZONE/DIGEST`.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Approval {
+    pub name: String,
+    pub definition: Definition,
+    /// The definition's target, with the login that a URL has at this site.
+    pub target: String,
+    pub secret: Option<StoredSecret>,
+    /// A webhook's previous secret, and the time until which it is also used.
+    pub old_secret: Option<(StoredSecret, i64)>,
+    /// Whether a workflow may read the credentials of the root zone.
+    pub uses_credentials: bool,
 }
 
-/// Removes the user name and password from a URL. The name of a program stays as it is.
-#[must_use]
-pub fn without_login(target: &str) -> String {
-    let Some((scheme, rest)) = target.split_once("://") else {
-        return target.to_owned();
+impl Approval {
+    /// Returns an approval without secrets.
+    pub(crate) fn of(name: &str, definition: Definition) -> Self {
+        Self {
+            name: name.to_owned(),
+            target: definition.target(),
+            definition,
+            secret: None,
+            old_secret: None,
+            uses_credentials: false,
+        }
+    }
+
+    pub(super) fn reseal(&mut self, context: &ZoneContext) -> bool {
+        let old = self.old_secret.iter_mut().map(|(old, _)| old);
+        let mut has_changed = false;
+        for secret in self.secret.iter_mut().chain(old) {
+            has_changed |= secret.reseal(&context.vault, &self.target);
+        }
+        has_changed
+    }
+}
+
+impl Registered for Approval {
+    const SERVICE: Service = Service {
+        name: "approvals",
+        secret: true,
     };
-    let user_end = rest[..rest.find('/').unwrap_or(rest.len())].rfind('@');
-    format!("{scheme}://{}", &rest[user_end.map_or(0, |at| at + 1)..])
-}
-
-/// Returns the name for a definition whose own name is taken.
-pub(crate) fn name_beside(name: &str, digest: &str) -> String {
-    format!("{name:.54}-{digest:.8}")
+    const NOUN: &'static str = "approval";
+    const BYTES_MAX: usize = 96 << 10;
 }

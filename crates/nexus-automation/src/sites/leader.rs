@@ -1,11 +1,17 @@
 //! Answers the messages about a zone's shared definitions.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
 use nexus_api::AutomationKind;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use serde_json::{Value, json};
 
-use super::{Approval, Approvals, Definition, ToLeader};
+use super::ToRoot;
+use super::approvals::Approvals;
+use super::definition::{Approval, Definition};
+use super::requests::ToLeader;
 use crate::Automation;
 use crate::context::ZoneContext;
 use crate::tree::parsed;
@@ -15,6 +21,10 @@ const KINDS: [AutomationKind; 3] = [
     AutomationKind::Webhook,
     AutomationKind::Workflow,
 ];
+
+/// These precede an id in the name of a rule. The name of a hook has no slash.
+const WEBHOOK: &str = "webhook/";
+const WORKFLOW: &str = "workflow/";
 
 #[compile_once]
 impl Automation {
@@ -43,6 +53,33 @@ impl Automation {
         shared.iter().any(|it| name.is_none_or(|name| name == it.0))
     }
 
+    /// Returns what the other sites of an eventual zone follow. Of a webhook or a workflow they learn only
+    /// the id, because only its end concerns them.
+    #[doc(hidden)]
+    pub async fn rules(&self) -> BTreeMap<String, Bytes> {
+        let mut all = self.hooks.shared_definitions().await;
+        for id in self.webhooks.shared_ids().await {
+            all.insert(format!("{WEBHOOK}{id}"), Bytes::new());
+        }
+        for id in self.workflows.shared_ids().await {
+            all.insert(format!("{WORKFLOW}{id}"), Bytes::new());
+        }
+        all
+    }
+
+    /// Applies a change of another site's [rules](Self::rules).
+    #[doc(hidden)]
+    pub async fn receive_rule(&self, name: &str, value: Option<Bytes>) -> Result<()> {
+        match (name.strip_prefix(WEBHOOK), name.strip_prefix(WORKFLOW)) {
+            (None, None) => self.hooks.receive_definition(name, value).await?,
+            _ if value.is_some() => return Ok(()),
+            (Some(id), _) => self.webhooks.end_shared(id).await?,
+            (_, Some(id)) => self.workflows.end_shared(id).await?,
+        }
+        // An approval that stayed would bring the definition back when the zone becomes strong.
+        self.context().sites().ask_root(ToRoot::Prune).await
+    }
+
     /// Refuses a zone whose automation would stop working if the zone had replicas at other sites.
     ///
     /// # Errors
@@ -59,7 +96,7 @@ impl Automation {
         )))
     }
 
-    /// Answers a message that [`SiteRelay::ask`](super::SiteRelay::ask) delivers.
+    /// Answers a message that [`SiteRelay::ask`](crate::SiteRelay::ask) delivers.
     #[doc(hidden)]
     pub async fn answer(&self, zone: &str, message: Value) -> Result<Value> {
         match &self.approvals {

@@ -1,5 +1,7 @@
 //! The part of a request that is carried out at the site where it arrived, whichever site leads.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use nexus_api::{AutomationKind, RotateWebhookSecret, SiteApproval, Subscription};
@@ -9,29 +11,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{SiteRelay, ToLeader, ToRoot};
+use super::definition::Definition;
+use super::{Addressed, ApprovalRequest, ToRoot};
 use crate::Post;
 use crate::hooks::from_base64;
+use crate::relay::SiteRelay;
 use crate::subscription::{Status, SubscriptionSpec};
 use crate::tree::parsed;
 
 /// In Base64, a body of this size fits into a message between sites.
 const POST_BYTES_MAX: usize = 10 << 20;
-
-/// Asks this site to approve a definition. The caller must be one of its own administrators.
-#[derive(Serialize, Deserialize)]
-pub struct Request {
-    /// The kind of definition.
-    pub kind: AutomationKind,
-    /// The name, or a workflow's path.
-    pub name: String,
-    /// The URL, program or etag that the definition must have. A login in the URL stays at this site.
-    pub target: Option<String>,
-    /// Whether the caller administers the root zone, and may therefore use its credentials.
-    pub is_root_administrator: bool,
-    /// Whether to find out which other sites have not approved the definition.
-    pub asks_others: bool,
-}
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Approved {
@@ -71,16 +60,28 @@ pub struct OwnSite {
     pub relay: Box<dyn SiteRelay>,
 }
 
-/// The messages that a root zone accepts: its own, and those that it passes on to a zone's leader.
+/// A message to a zone's leader. While the zone is shared, any site can send one.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Addressed {
-    Root(ToRoot),
-    Leader(ToLeader),
+pub(super) enum ToLeader {
+    /// Returns the kind, name and digest of each shared definition.
+    Index,
+    Find(AutomationKind, String),
+    /// Reports all the digests that a site has approved.
+    Announce(Option<u64>, BTreeSet<String>),
+    /// Adds a definition from a copy of the zone that was replaced, unless the zone has it.
+    Offer(String, Box<Definition>),
+    /// Returns approvals for the definitions that are not shared yet, and the fingerprints of the
+    /// zone's admin keys.
+    Export,
+    /// Makes all definitions shared.
+    Share,
+    CheckTrigger(String),
+    Trigger(SentPost),
 }
 
 #[compile_once]
 impl OwnSite {
-    async fn send<T: DeserializeOwned>(&self, message: Addressed) -> Result<T> {
+    async fn send<T: DeserializeOwned>(&self, message: Addressed<ToLeader>) -> Result<T> {
         let message = json!(message);
         parsed(self.relay.ask(&self.zone, message).await?)
     }
@@ -95,7 +96,7 @@ impl OwnSite {
     }
 
     /// Approves a definition. Also returns warnings about the other sites.
-    pub async fn approve(&self, request: Request) -> Result<(SiteApproval, Vec<String>)> {
+    pub async fn approve(&self, request: ApprovalRequest) -> Result<(SiteApproval, Vec<String>)> {
         let name = request.name.clone();
         let approved: Approved = self.ask(ToRoot::Approve(request)).await?;
         let approval = SiteApproval {

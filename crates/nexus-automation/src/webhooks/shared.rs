@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use nexus_api::AutomationKind;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Context, HttpAnswer};
 use nexus_services::register::{Registered, check_label};
@@ -10,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::{Webhook, Webhooks, sender};
 use crate::context::ZoneContext;
-use crate::sites::{Approval, Definition, Job, Performed, name_beside, unapproved};
+use crate::sites::definition::{Approval, Definition};
+use crate::sites::{Job, Performed, name_beside};
 use crate::subscription::SubscriptionSpec;
 use crate::tree::parsed;
 
@@ -43,7 +43,7 @@ pub(super) async fn send_shared(
     let answer = match context.sites().perform(digest, Job::Event(event)).await? {
         Performed::Done(answer) => answer,
         Performed::Failed(why) => return Ok(Err(Error::unavailable(why))),
-        Performed::Unapproved => return Err(unapproved(AutomationKind::Webhook)),
+        Performed::Unapproved => return Err(Error::denied("no site has approved this webhook")),
     };
     let (status, retry_after, body): (u16, Option<String>, String) = parsed(answer)?;
     Ok(Ok(HttpAnswer {
@@ -82,6 +82,32 @@ impl Webhooks {
             Some((name.clone(), Definition::Webhook(of)))
         });
         shared.collect()
+    }
+
+    /// Returns the names of the shared webhooks, with the webhooks.
+    fn awaiting(&self) -> Vec<(String, Arc<Webhook>)> {
+        let all = self.all.all();
+        let shared = all
+            .iter()
+            .filter(|it| it.1.awaiting(&self.context).is_some());
+        shared.map(|it| (it.0.clone(), Arc::clone(it.1))).collect()
+    }
+
+    pub(crate) async fn shared_ids(&self) -> Vec<String> {
+        // A commit may be in the log before it is in memory.
+        let _alone = self.changing.lock().await;
+        let shared = self.awaiting();
+        shared.iter().map(|it| it.1.of.id.clone()).collect()
+    }
+
+    /// Removes a webhook that another site has removed, if this site has it.
+    pub(crate) async fn end_shared(&self, id: &str) -> Result<()> {
+        let _alone = self.changing.lock().await;
+        let found = self.awaiting().into_iter().find(|it| it.1.of.id == id);
+        if let Some((name, webhook)) = found {
+            self.end(&Context::system(), &name, &webhook).await?;
+        }
+        Ok(())
     }
 
     fn local(&self) -> Vec<(String, Arc<Webhook>)> {

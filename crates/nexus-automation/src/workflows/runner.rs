@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::{AutomationKind, StepState};
+use nexus_api::StepState;
 use nexus_fs::ProgressEdits;
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_resources::memory;
@@ -23,13 +23,13 @@ use super::run::{Finished, Question, Run, SESSION};
 use super::step::{Action, Step};
 use super::template::{Scope, percent_encoded};
 use crate::context::{ZoneContext, administers, check_depth, decode, encode, truncated_to};
-use crate::sites::{check_not_confined, unapproved};
+use crate::sites::{check_not_confined, unapproved_workflow};
 
 mod execution;
 mod outward;
 
 use execution::Execution;
-pub(crate) use outward::{OutwardSteps, SentStep};
+pub(crate) use outward::OutwardSteps;
 
 /// The maximum size of a stored step, which is below the metastore's limit for a value.
 const STORED_BYTES_MAX: usize = 900 << 10;
@@ -241,7 +241,7 @@ impl Runner {
 
     async fn steps(&self, id: u64, run: &Run, enabled: &Enabled) -> Result<Outcome> {
         if !enabled.await_approval(&self.context).await? {
-            let why = unapproved(AutomationKind::Workflow).to_string();
+            let why = unapproved_workflow(&self.context, &enabled.definition.path).to_string();
             return Ok(Outcome::failed_at("approval", why));
         }
         let mut scope = run.scope(id, &enabled.definition);

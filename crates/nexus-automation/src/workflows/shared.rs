@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_api::AutomationKind;
 use nexus_kernel::Result;
 use nexus_service_api::Context;
 
@@ -12,7 +11,8 @@ use super::catalog::{Enabled, EnabledRecord};
 use super::definition::Definition;
 use super::step::{Action, with_inner};
 use crate::context::{ZoneContext, later};
-use crate::sites::{self, Approval, digest_of, unapproved};
+use crate::sites::definition::{Approval, Definition as Shared};
+use crate::sites::{digest_of, unapproved_workflow};
 
 /// A workflow is stored before it is approved. For this long, its executions wait for the approval, so
 /// that enabling a new version skips no change.
@@ -50,7 +50,7 @@ impl Enabled {
             return Ok(());
         }
         match context.sites().is_still_approved(&self.digest()).await {
-            Ok(false) => Err(unapproved(AutomationKind::Workflow)),
+            Ok(false) => Err(unapproved_workflow(context, &self.definition.path)),
             // A failure must not skip the change. The execution asks again.
             _ => Ok(()),
         }
@@ -69,17 +69,38 @@ impl Enabled {
 }
 
 impl Workflows {
-    fn definitions(&self, are_shared: bool) -> Vec<(String, sites::Definition)> {
+    fn definitions(&self, are_shared: bool) -> Vec<(String, Shared)> {
         let is_wanted = |it: &Enabled| it.how.needs_approval(&self.context) == are_shared;
         let found = self.catalog.those(is_wanted).into_iter().map(|it| {
             let (path, how) = (it.definition.path.clone(), EnabledRecord::clone(&it.how));
-            (path.clone(), sites::Definition::Workflow(path, how))
+            (path.clone(), Shared::Workflow(path, how))
         });
         found.collect()
     }
 
-    pub(crate) fn shared(&self) -> Vec<(String, sites::Definition)> {
+    pub(crate) fn shared(&self) -> Vec<(String, Shared)> {
         self.definitions(true)
+    }
+
+    pub(crate) async fn shared_ids(&self) -> Vec<String> {
+        // A commit may be in the log before it is in memory.
+        let _alone = self.changing.lock().await;
+        let shared = self
+            .catalog
+            .those(|it| it.how.needs_approval(&self.context));
+        shared.iter().map(|it| it.how.id.clone()).collect()
+    }
+
+    /// Disables a workflow that another site has disabled, if this site has it.
+    pub(crate) async fn end_shared(&self, id: &str) -> Result<()> {
+        let _alone = self.changing.lock().await;
+        let is_meant = |it: &Enabled| it.how.id == id && it.how.needs_approval(&self.context);
+        let Some(ended) = self.catalog.those(is_meant).pop() else {
+            return Ok(());
+        };
+        let path = &ended.definition.path;
+        self.catalog.remove(&Context::system(), path).await?;
+        self.announce(path, Some(Arc::clone(&ended.how))).await
     }
 
     /// Names the workflows of which a change of mode could keep only one version.

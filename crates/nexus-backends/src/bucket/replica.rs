@@ -5,6 +5,7 @@
 //! no write.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -15,13 +16,15 @@ use nexus_driver_tiered::MovingStore;
 use nexus_kernel::{Durability, Error, Kind, ObjectKey, ObjectStore, PutMode, PutOptions, Result};
 use nexus_platform::folders::{remove_folder, zone_folder};
 use nexus_services::zones::ListedZone;
-use nexus_store_api::{Managed, Metric};
+use nexus_store_api::{Managed, Metric, probe};
+use tokio::time::timeout;
 
 use super::{Bucket, CACHE, cache_folder, connect, has_index, index};
 use crate::{StoreOpener, local_objects};
 
 const PAGE: usize = 1_000;
 const AT_A_TIME: usize = 8;
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The prefix of one replica, as the settings of a node whose data folder is the zone's folder.
 #[derive(nexus_macros::SendSync)]
@@ -98,6 +101,34 @@ impl Prefix {
         delete_all(&*reach(&self.config).await?).await?;
         remove_folder(&cache_folder(&from, CACHE)).await
     }
+}
+
+/// Fails unless the zone's own bucket, or else the node's, responds promptly. It changes nothing.
+pub async fn check(node: &Config, zone: &ListedZone) -> Result<()> {
+    let mut config = Box::new(match zone.bucket.as_deref() {
+        Some(bucket) => config_of(node, &zone.id, Some(bucket))?,
+        None => node.clone(),
+    });
+    config.read_only = true;
+    let Some(uri) = bucket_of(&config) else {
+        return Ok(());
+    };
+    let probing = async {
+        match connect(&config, uri, false).await? {
+            Some(far) => probe::objects((far, None)).await.map(drop),
+            None => Ok(()),
+        }
+    };
+    // The cause reaches other sites, so it omits the facts, which have the bucket's address.
+    let cause = match timeout(ANSWER_WITHIN, Box::pin(probing)).await {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(error)) => error.message().to_owned(),
+        Err(_) => format!("no response within {ANSWER_WITHIN:?}"),
+    };
+    Err(Error::unavailable(
+        "the site cannot reach its bucket; check the bucket and the node's credentials for it",
+    )
+    .with("cause", cause))
 }
 
 fn on_disk(config: &Config) -> Result<Arc<dyn ObjectStore>> {

@@ -78,8 +78,8 @@ impl Folder {
         if !self.config.data.join(CLUSTER).join(CREDENTIALS).exists() {
             return Err(Error::conflict(
                 "this site's copy of the zone was restored from a backup, or has begun to leave; \
-                 run `nexus zones remove-site` at another site, and `nexus zones leave --force` \
-                 here to keep the copy as an ordinary zone",
+                 `nexus zones leave --force ZONE` keeps it as an ordinary zone; if only one other \
+                 site remains, run that there too, and otherwise remove this site at another",
             ));
         }
         Credentials::from_bytes(&read_credentials(&self.config.data)?)

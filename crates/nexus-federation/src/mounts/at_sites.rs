@@ -17,48 +17,16 @@ use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::guest::{ADMINS, SITE, qualify};
 use nexus_service_api::{Context, Principal};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::mounts::managing::NewMount;
 use crate::mounts::mounting::Place;
 use crate::mounts::names;
-use crate::records::{MountRecord, Target};
+use crate::records::{AT_SITE, MountRecord, Target};
 use crate::site::Site;
 use crate::state::Federation;
 use crate::transport::calls::{Call, RoleChange, decode, encode};
+use crate::transport::messages::{MountPointCall, NewMount};
 use crate::transport::sent::SentContext;
-
-/// Separates the random part of a reference's id from the site.
-const AT_SITE: char = '@';
-
-/// What a site asks of the zone's leader. Neither call reaches beyond the zone.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum MountPointCall {
-    /// Creates a row and its mount point, and returns the row.
-    Make {
-        who: SentContext,
-        path: String,
-        reference: String,
-        new: NewMount,
-    },
-    Remove {
-        who: SentContext,
-        ino: u64,
-    },
-}
-
-/// Returns the site that made a reference, if it is for a mount in a zone that spans sites.
-pub(crate) fn site_of(reference: &str) -> Option<&str> {
-    reference.split_once(AT_SITE).map(|(_, site)| site)
-}
-
-impl MountRecord {
-    /// Returns the site that made the mount, if the zone spanned sites at that time.
-    pub(crate) fn site(&self) -> Option<&str> {
-        site_of(&self.reference)
-    }
-}
 
 impl Federation {
     /// Returns the name that this zone has for the root zone of this site.

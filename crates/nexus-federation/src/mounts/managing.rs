@@ -2,7 +2,7 @@
 //! takes effect.
 
 use futures::FutureExt;
-use nexus_api::{JoinZone, MOUNT_DEPTH_MAX, Role, ShareZone, UnshareZone};
+use nexus_api::{JoinZone, MOUNT_DEPTH_MAX, ShareZone, UnshareZone};
 use nexus_fs::{At, normalize};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_proto::Wire;
@@ -16,6 +16,7 @@ use crate::mounts::mounting::Place;
 use crate::records::{Address, SplitKind, Target};
 use crate::site::Site;
 use crate::transport::calls::{Call, Replying, decode, encode};
+use crate::transport::messages::NewMount;
 use crate::transport::sent::{Proto, SentContext};
 
 /// What is to be done at a [`Place`].
@@ -49,15 +50,6 @@ pub(crate) struct Location {
     /// The path in that zone.
     pub path: String,
     pub has_mounts: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct NewMount {
-    pub target: Target,
-    pub directory: String,
-    pub read_only: bool,
-    /// The role that comes with the mount of a zone.
-    pub role: Role,
 }
 
 /// An action on its way through a mount.

@@ -24,10 +24,11 @@ use nexus_service_api::{Context, Revocation};
 use nexus_services::task::run_to_completion;
 
 use crate::mounts::lease::TopologyLease;
-use crate::mounts::managing::{Action, NewMount};
+use crate::mounts::managing::Action;
 use crate::records::{MountRecord, Reference, ReferenceKind, RootEntry, Target};
 use crate::site::Site;
 use crate::transport::calls::{Call, RoleChange};
+use crate::transport::messages::NewMount;
 use crate::transport::sent::SentContext;
 
 mod roots;

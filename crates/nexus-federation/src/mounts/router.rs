@@ -260,6 +260,11 @@ impl Router {
         Ok(self.body_of(self.forward(caller, AnyRequest::new(request)).await?))
     }
 
+    /// Like [`in_one_zone`](Self::in_one_zone), for a walk that names the mounts which that zone left out.
+    async fn walk_one_zone<R: Request>(&self, caller: &Caller, request: R) -> Result<R::Answer> {
+        Ok(self.part(self.forward(caller, AnyRequest::new(request)).await?))
+    }
+
     /// Gets a part of the response from a mounted zone. The request's paths are relative to the mount.
     async fn call_at<R: Request>(
         &self,

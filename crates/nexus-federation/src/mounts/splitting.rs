@@ -12,11 +12,10 @@ use nexus_service_api::Context;
 use nexus_service_api::guest::{self, EVERYONE};
 use nexus_services::task::run_to_completion;
 
-use crate::mounts::at_sites::site_of;
 use crate::mounts::managing::Action;
 use crate::mounts::mounting::Place;
 use crate::mounts::names;
-use crate::records::{MountRecord, ReferenceKind, SplitKind, SplitRecord, Target};
+use crate::records::{MountRecord, ReferenceKind, SplitKind, SplitRecord, Target, site_of};
 use crate::site::{Feature, Site, no_such_zone};
 use crate::transport::calls::{Call, RootCall, not_applied};
 use crate::transport::sent::{Proto, SentContext};

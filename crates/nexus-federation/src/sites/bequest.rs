@@ -11,10 +11,9 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, Service};
 use nexus_services::identity::row_of_credential;
 use nexus_services::register::Registered;
-use serde::{Deserialize, Serialize};
 
 use super::group::Change;
-use super::messages::{CONTROL, Control, ModeCall, to_json};
+use super::messages::{Bequest, CONTROL, Control, ModeCall, to_json};
 use super::roster::Roster;
 use crate::records::{Reference, ReferenceKind};
 use crate::site::Site;
@@ -22,20 +21,6 @@ use crate::state::Federation;
 
 /// A copy skips this many revisions when it leaves its Raft group, and so begins to diverge.
 const REVISIONS_SKIPPED: u64 = 1_000_000_000;
-
-/// One part of what a site passes on. Receiving it again changes nothing.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum Bequest {
-    Revocations {
-        /// The names of the credentials that have not changed since the copies began to diverge.
-        unchanged: BTreeSet<String>,
-        /// The limits of the others, as JSON. They contain no secret.
-        changed: BTreeMap<String, Option<String>>,
-        /// The ids of the references, which include the shares with peers.
-        references: BTreeSet<String>,
-    },
-    Receipts(Vec<String>),
-}
 
 impl Roster {
     /// Sends everything to the coordinator, which has committed the change.

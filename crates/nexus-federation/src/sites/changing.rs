@@ -103,6 +103,12 @@ impl Federation {
         self.sites.group(zone).is_some_and(|it| it.change.is_some())
     }
 
+    /// Returns whether a zone has other sites.
+    #[must_use]
+    pub fn spans_sites(&self, zone: &str) -> bool {
+        self.sites.group(zone).is_some_and(|it| it.is_shared())
+    }
+
     /// Waits until the mode of a zone is no longer being changed.
     pub async fn await_mode(&self, zone: &str) {
         let mut changed = self.sites.changed.subscribe();
@@ -337,8 +343,16 @@ impl Roster {
             ?step,
             "changing the consistency mode"
         );
-        self.perform(step, &mut change, coordinator == group.own)
-            .await?;
+        // The steps after the commit need the bucket, and writes would wait until it is back.
+        if step == Step::Hold || steps(change.to).get(order.step + 1) == Some(&Step::Commit) {
+            let checked = self.check_bucket().await;
+            checked.map_err(|error| error.with("site", group.name(group.own)))?;
+        }
+        let performed = self.perform(step, &mut change, coordinator == group.own);
+        let performed = performed.await;
+        let problem = performed.as_ref().err().map(Error::to_string);
+        self.set_problem(&group, group.own, problem);
+        performed.map_err(|error| error.with("failed_at", group.name(group.own)))?;
         if step == Step::Keep && self.group()?.change.is_none() {
             return self.discard_kept(&change).await;
         }

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use super::group::Group;
 use super::line::is_down;
-use super::messages::{HOME, Payload, unreadable};
+use super::messages::{HOME, HomeCall, Payload, unreadable};
 use super::roster::Roster;
 use crate::site::Site;
 use crate::sites::mechanisms::SiteId;
@@ -46,36 +46,6 @@ enum Home {
         id: SiteId,
         name: String,
     },
-}
-
-/// A call between a zone and the root zone of its site.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum HomeCall {
-    /// Returns the [`Home`] of the named zone.
-    Find(String),
-    Send {
-        zone: String,
-        to: SiteId,
-        body: Payload,
-    },
-    /// Serves a message from another site.
-    Serve(Payload),
-    /// Updates the copies of the tasks of this home.
-    CopyTasks(SiteId),
-    /// Returns whether a lock is held or a task is unfinished.
-    IsInUse,
-    RaiseTerm(u32),
-    /// Retires the locks and queues of a copy that is not the home. The number is its site's rank.
-    StandDown(u32),
-}
-
-impl HomeCall {
-    pub(crate) const fn is_change(&self) -> bool {
-        matches!(
-            self,
-            Self::Send { .. } | Self::Serve(_) | Self::CopyTasks(_)
-        )
-    }
 }
 
 impl Group {
@@ -207,8 +177,10 @@ impl Roster {
         }
         Err(Error::conflict(format!(
             "the home site {} has held locks or unfinished tasks, which the zone would lose; end \
-             them first (see `nexus locks list` and `nexus tasks queues`), or {alternative}",
-            group.name(group.own)
+             them first (see `nexus --zone {1} locks list` and `nexus --zone {1} tasks queues`), \
+             or {alternative}",
+            group.name(group.own),
+            self.zone
         )))
     }
 
@@ -225,8 +197,9 @@ impl Roster {
         if let Some(former) = earlier.last() {
             status.notes.push(format!(
                 "Any tasks that were unfinished at the removed site {} are listed as failed; see \
-                 `nexus tasks queues`, and retry those that were not done.",
-                group.name(former)
+                 `nexus --zone {} tasks queues`, and retry those that were not done.",
+                group.name(former),
+                self.zone
             ));
         }
         if home != group.own && self.problem_of(group, home).is_some() {
@@ -252,6 +225,14 @@ impl Site {
             }
             HomeCall::Serve(body) => Ok(encode(Payload(self.serve_as_home(body.0).await?))),
             HomeCall::CopyTasks(home) => self.copy_tasks_of(home).await.map(encode),
+            HomeCall::AwaitCopies {
+                zone,
+                sites,
+                wait_ms,
+            } => {
+                let roster = self.roster(&zone);
+                roster.have_tasks_copied(sites, wait_ms).await.map(encode)
+            }
             HomeCall::IsInUse => Ok(encode(
                 files.has_leases().await? || files.has_unfinished_tasks().await?,
             )),

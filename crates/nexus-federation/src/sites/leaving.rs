@@ -168,8 +168,11 @@ impl Roster {
             removed.map_err(|error| {
                 error.with(
                     "next",
-                    "if a majority of the sites is lost for good, continue alone with `nexus \
-                     zones leave --force`",
+                    format!(
+                        "if a majority of the sites is lost for good, continue alone with `nexus \
+                         zones leave --force {}`",
+                        self.zone
+                    ),
                 )
             })?;
         }

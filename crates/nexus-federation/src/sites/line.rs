@@ -198,6 +198,7 @@ impl Roster {
                 self.take_step(from, &order).await?;
             }
             Control::Bequeath(id, bequest) => self.accept_bequest(&id, bequest).await?,
+            Control::CopyTasks => self.copy_tasks_now(from).await?,
             Control::End(id) => self.end_change(&id).await?,
         }
         Ok(Bytes::new())

@@ -80,7 +80,7 @@ pub trait Copies: Send + Sync + 'static {
 pub enum RuleKind {
     /// The end or the narrowing of a key, link, user, password or agent.
     Revocation = 0,
-    /// The definition of a hook, or its removal.
+    /// The definition of a hook, or the end of a hook, webhook or workflow.
     Hook = 1,
     /// The quota of a directory, or its removal.
     Quota = 2,
@@ -108,10 +108,11 @@ pub trait RuleKeeper: Send + Sync + 'static {
     /// Narrows a credential to the limits that it has at another site, or ends it. It never widens one.
     async fn narrow(&self, name: &str, limits: Option<Bytes>) -> Result<()>;
 
-    /// Returns the definition of each hook by its name. Fails with `Unsupported` if the zone can have none.
+    /// Returns the definition of each hook by its name, and an empty value for each shared webhook and
+    /// workflow. Fails with `Unsupported` if the zone can have none.
     async fn hooks(&self) -> Result<BTreeMap<String, Option<Bytes>>>;
 
-    /// Stores another site's hook until it is approved here, or removes it.
+    /// Stores another site's hook until it is approved here, or ends a hook, webhook or workflow.
     async fn receive_hook(&self, name: &str, definition: Option<Bytes>) -> Result<()>;
 
     /// Erases what the services and the stores keep of erased files. Returns the steps that failed.
@@ -182,6 +183,11 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// Fails if this site could not put a local zone in a group. It changes nothing.
     async fn check(&self, zone: &str) -> Result<()>;
+
+    /// Fails if a zone in any mode has its contents in a bucket that does not respond in a few seconds.
+    async fn check_bucket(&self, _zone: &str) -> Result<()> {
+        Ok(())
+    }
 
     /// Turns a local zone into a group whose only voter is this site, unless it is a group already.
     async fn found(&self, zone: &str) -> Result<()>;

@@ -1,5 +1,7 @@
 //! The messages about sites and modes. Different versions exchange them, so each must keep its form.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use bytes::Bytes;
@@ -8,7 +10,6 @@ use nexus_kernel::{Error, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::bequest::Bequest;
 use super::group::{Member, Members};
 use crate::sites::mechanisms::SiteId;
 
@@ -84,6 +85,42 @@ pub(crate) enum RosterCall {
     },
 }
 
+/// A call between a zone and the root zone of its site.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum HomeCall {
+    /// Returns the home of the named zone.
+    Find(String),
+    Send {
+        zone: String,
+        to: SiteId,
+        body: Payload,
+    },
+    /// Serves a message from another site.
+    Serve(Payload),
+    /// Updates the copies of the tasks of this home.
+    CopyTasks(SiteId),
+    /// Waits until this many other sites have copied the tasks. Returns whether this is the home.
+    AwaitCopies {
+        zone: String,
+        sites: u32,
+        wait_ms: u64,
+    },
+    /// Returns whether a lock is held or a task is unfinished.
+    IsInUse,
+    RaiseTerm(u32),
+    /// Retires the locks and queues of a copy that is not the home. The number is its site's rank.
+    StandDown(u32),
+}
+
+impl HomeCall {
+    pub(crate) const fn is_change(&self) -> bool {
+        matches!(
+            self,
+            Self::Send { .. } | Self::Serve(_) | Self::CopyTasks(_)
+        )
+    }
+}
+
 /// A message on the channel [`CONTROL`].
 #[derive(Serialize, Deserialize)]
 pub(super) enum Control {
@@ -94,6 +131,22 @@ pub(super) enum Control {
     End(String),
     /// Goes to the coordinator of the change with this id. An earlier version cannot read it.
     Bequeath(String, Bequest),
+    /// The home asks a site to update its copies of the tasks now. An earlier version cannot read it.
+    CopyTasks,
+}
+
+/// One part of what a site passes on before its copy is replaced. Receiving it again changes nothing.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Bequest {
+    Revocations {
+        /// The names of the credentials that have not changed since the copies began to diverge.
+        unchanged: BTreeSet<String>,
+        /// The limits of the others, as JSON. They contain no secret.
+        changed: BTreeMap<String, Option<String>>,
+        /// The ids of the references, which include the shares with peers.
+        references: BTreeSet<String>,
+    },
+    Receipts(Vec<String>),
 }
 
 /// Tells a site to carry out one step of a change of mode.

@@ -229,9 +229,14 @@ impl Site {
         if request.revision.is_none() {
             self.check_nothing_lost(latest).await?;
         }
-        let progress = self
-            .await_progress(revision, request.level, u32::MAX, wait_ms)
+        let (begun, level) = (Instant::now(), request.level);
+        let mut progress = self
+            .await_progress(revision, level, u32::MAX, wait_ms)
             .await?;
+        if self.state.mode(&self.node.mechanisms()) == Consistency::Eventual {
+            let left_ms = wait_ms.saturating_sub(begun.elapsed().as_millis() as u64);
+            progress = self.await_task_copies(progress, level, left_ms).await?;
+        }
         Ok(Replicated {
             revision,
             level: level_of(progress),

@@ -1,14 +1,21 @@
 //! Assembles the status of a zone from its roster and its mechanism.
 
+use std::time::Duration;
+
+use futures::future::join;
 use nexus_api::{Component, Consistency, CopyStatus, HealthProblem, ZoneStatus};
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
+use tokio::time::timeout;
 
 use super::group::Group;
 use super::messages::ModeCall;
 use super::roster::Roster;
 use crate::state::Federation;
 use crate::transport::sent::Proto;
+
+/// A copy may be waiting for its bucket, and the status of a shared zone must not wait with it.
+const REPORT_WITHIN: Duration = Duration::from_secs(12);
 
 /// Returns what an administrator should know about a zone with this many sites.
 pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> {
@@ -63,7 +70,25 @@ impl Roster {
     }
 
     #[compile_once]
+    pub(super) async fn check_bucket(&self) -> Result<()> {
+        match self.consensus() {
+            Ok(consensus) => consensus.check_bucket(&self.zone).await,
+            Err(_) => Ok(()),
+        }
+    }
+
+    #[compile_once]
     pub(super) async fn status(&self) -> Result<ZoneStatus> {
+        let (status, bucket) = join(self.describe(), self.check_bucket()).await;
+        let mut status = status?;
+        status
+            .problems
+            .extend(bucket.err().map(|it| it.to_string()));
+        Ok(status)
+    }
+
+    #[compile_once]
+    async fn describe(&self) -> Result<ZoneStatus> {
         let group = self.group().ok();
         let report = match group
             .as_ref()
@@ -84,6 +109,10 @@ impl Roster {
                     mode,
                     ..ZoneStatus::default()
                 })
+            }
+            None if group.as_ref().is_some_and(|it| it.is_shared()) => {
+                let report = timeout(REPORT_WITHIN, self.report()).await;
+                report.unwrap_or_else(|_| Err(Error::unavailable("it does not respond in time")))
             }
             None => self.report().await,
         };
@@ -174,11 +203,11 @@ impl Roster {
             && group.has(group.own)
             && 2 * down >= all.len()
         {
-            status.problems.push(
+            status.problems.push(format!(
                 "no site can be removed without a majority; if the others are lost for good, \
-                 continue alone with `nexus zones leave --force`"
-                    .to_owned(),
-            );
+                 continue alone with `nexus zones leave --force {}`",
+                self.zone
+            ));
         }
         if group.address(group.own).is_none() {
             status.notes.push(
@@ -187,19 +216,20 @@ impl Roster {
             );
         }
         if group.joining.is_some() {
-            status.problems.push(
+            status.problems.push(format!(
                 "this site has not finished joining; repeat `nexus zones join` with the same \
-                 invitation, or give up with `nexus zones leave --force`"
-                    .to_owned(),
-            );
+                 invitation, or give up with `nexus zones leave --force {}`",
+                self.zone
+            ));
         }
         if let Some(change) = &group.change {
             status.changing_to = Some(change.to);
             status.problems.push(format!(
                 "writes wait until the site {0} has finished changing the mode, which needs every \
-                 site; remove a lost site with `nexus zones remove-site` at {0}, or if {0} itself \
-                 is lost for good, run `nexus zones leave --force`",
-                group.name(change.coordinator)
+                 site; remove a lost site with `nexus zones remove-site {1} SITE` at {0}, or if {0} \
+                 itself is lost for good, run `nexus zones leave --force {1}`",
+                group.name(change.coordinator),
+                self.zone
             ));
             status.problems.extend(self.problem_of(group, group.own));
         }

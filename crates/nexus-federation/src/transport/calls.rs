@@ -13,21 +13,19 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::mounts::at_sites::MountPointCall;
 use crate::mounts::managing::Delegated;
 use crate::mounts::names;
 use crate::mounts::rules::Inherited;
 use crate::records::Reference;
 use crate::site::{Located, Site, no_such_zone};
-use crate::sites::homes::HomeCall;
 use crate::sites::mechanisms::SiteId;
-use crate::sites::messages::{ModeCall, Payload, RosterCall};
+use crate::sites::messages::{HomeCall, ModeCall, Payload, RosterCall};
 use crate::transactions::TransactionCall;
 use crate::transport::departure::DepartureCall;
 use crate::transport::member::GuestCall;
 use crate::transport::messages::{
-    EraseCall, ForkCall, HookMessage, MoveCall, QuotaCall, RemovalCall, RestoreCall, SnapshotCall,
-    SqlCall,
+    EraseCall, ForkCall, HookMessage, MountPointCall, MoveCall, QuotaCall, RemovalCall,
+    RestoreCall, SnapshotCall, SqlCall,
 };
 use crate::transport::sent::{Proto, SentContext};
 

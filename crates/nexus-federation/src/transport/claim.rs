@@ -11,13 +11,12 @@ use nexus_service_api::{Context, Delegation, Guest, Principal, Revocation, join_
 use nexus_services::sharing::Shares;
 use serde::{Deserialize, Serialize};
 
-use crate::mounts::at_sites::site_of;
 use crate::mounts::mapping::rebase;
 use crate::mounts::router::merging::is_closed;
 use crate::mounts::rules::Version;
 use crate::mounts::space::Point;
 use crate::mounts::{links, names};
-use crate::records::{Reference, ReferenceKind, Target};
+use crate::records::{Reference, ReferenceKind, Target, site_of};
 use crate::site::is_root_administrator;
 use crate::state::Federation;
 use crate::transport::sent::{from_base64, to_base64};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use nexus_api::{
-    AskSql, Consistency, ErasePath, EraseReport, Merge, Operation, Quota, Row, Snapshot, Verb,
+    AskSql, Consistency, ErasePath, EraseReport, Merge, Operation, Quota, Role, Row, Snapshot, Verb,
 };
 use nexus_dispatch::Request;
 use nexus_fs::Load;
@@ -12,7 +12,7 @@ use nexus_fs::{EraseScope, Traces};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::records::{MountRecord, PeerRecord, Reference};
+use crate::records::{MountRecord, PeerRecord, Reference, Target};
 use crate::transport::claim::Claim;
 use crate::transport::sent::{Proto, SentContext};
 
@@ -231,4 +231,29 @@ pub(crate) struct ReplacedMount {
     pub mount: MountRecord,
     pub path: String,
     pub peer: Option<PeerRecord>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct NewMount {
+    pub target: Target,
+    pub directory: String,
+    pub read_only: bool,
+    /// The role that comes with the mount of a zone.
+    pub role: Role,
+}
+
+/// What a site asks of the zone's leader. Neither call reaches beyond the zone.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum MountPointCall {
+    /// Creates a row and its mount point, and returns the row.
+    Make {
+        who: SentContext,
+        path: String,
+        reference: String,
+        new: NewMount,
+    },
+    Remove {
+        who: SentContext,
+        ino: u64,
+    },
 }

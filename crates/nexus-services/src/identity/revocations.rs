@@ -16,9 +16,14 @@ use super::departures::Standing;
 use super::roster::{Account, AgentRecord};
 use super::storage::KEYS;
 use super::store::LastAdmin;
-use crate::links::Link;
 use crate::register::Registered;
 use crate::task::run_to_completion;
+
+/// The service that stores public links, which are credentials too.
+pub(crate) const LINKS: Service = Service {
+    name: "links",
+    secret: true,
+};
 
 /// Precedes the id of a link in the name of a credential.
 pub const LINK_CREDENTIAL: &str = "link/";
@@ -31,7 +36,7 @@ pub fn row_of_credential(name: &str) -> Option<(Service, &str)> {
         ("user", user) => (Account::SERVICE, user),
         ("password", rest) => (Account::SERVICE, rest.rsplit_once('/')?.0),
         ("agent", agent) => (AgentRecord::SERVICE, agent),
-        _ => (Link::SERVICE, name.strip_prefix(LINK_CREDENTIAL)?),
+        _ => (LINKS, name.strip_prefix(LINK_CREDENTIAL)?),
     })
 }
 

@@ -328,7 +328,8 @@ impl Engine {
         let is_new_unit = old.unit().is_none() && row.unit().is_some();
         self.log_row(batch, old, row, (received, own), 0).await?;
         if is_new_unit {
-            self.remove_member_rows(batch, path, 0).await?;
+            let rows = self.member_rows(batch, path).await?;
+            self.remove_rows(batch, rows, 0).await?;
         }
         Ok(())
     }

@@ -29,7 +29,8 @@ pub(crate) struct Comparison {
     skipped_etags: BTreeSet<Bytes>,
     /// Whether this site is full, so that the removal of a file must not wait.
     pub needs_room: bool,
-    /// The removals. That of a file waits for its new name, and that of a directory for its entries.
+    /// A unit waits for its objects, the removal of a file for its new name, and that of a directory for
+    /// its entries.
     deferred: Vec<Update>,
 }
 
@@ -144,9 +145,13 @@ impl Engine {
             update.seen = update.heads.is_empty().then(|| page.vector.clone());
             let row = old.joined(&update, &self.state.vector);
             let is_removal = row.heads.is_empty() && !old.heads.is_empty();
-            if old.is_undermined_by(&row) || is_removal && !comparison.needs_room {
+            let is_needed = knows_more || row.dots() != old.dots();
+            if old.is_undermined_by(&row)
+                || is_removal && !comparison.needs_room
+                || is_needed && row.unit().is_some()
+            {
                 comparison.deferred.push(update);
-            } else if knows_more || row.dots() != old.dots() {
+            } else if is_needed {
                 updates.push(update);
             }
         }
@@ -168,7 +173,10 @@ impl Engine {
             }
         }
         updates.retain(|update| !kept.contains(&update.path));
-        updates.sort_by_key(|update| std::cmp::Reverse(update.path.len()));
+        updates.sort_by_key(|update| {
+            let has_unit = update.heads.iter().any(|it| it.unit.is_some());
+            std::cmp::Reverse((has_unit, update.path.len()))
+        });
         Ok(updates)
     }
 

@@ -15,7 +15,7 @@ use crate::records::{
     DIRECTORY, FILE, FORMAT, FORMAT_UNITS, Location, Row, Source, UNIT, Value, ancestors,
 };
 use crate::store::{Batch, LocalCommit, Observed, Touched};
-use crate::units::{JOURNAL, MEMBERS_MAX, Member, Shape, Unit, is_git_store, named};
+use crate::units::{GIT_LOCK, JOURNAL, MEMBERS_MAX, Member, Shape, Unit, WAL, is_git_store, named};
 use crate::vector::Vector;
 
 /// What a scan does about a path that may lie in a unit.
@@ -143,6 +143,14 @@ impl Engine {
             self.oversized.insert(old.path.clone());
             return Ok(false);
         }
+        let rows = match old.unit() {
+            None => self.member_rows(batch, &old.path).await?,
+            Some(_) => Vec::new(),
+        };
+        // The other sites have a copy of such a lock, which would stay if its removal were not sent.
+        if !shape.is_database() && rows.iter().any(|it| it.path.ends_with(GIT_LOCK)) {
+            return Ok(false);
+        }
         let mut state = self.state_of(batch, shape, members, &earlier).await?;
         state.roles.clone_from(&seen.roles);
         state.author = match check_actor(&commit.by.actor) {
@@ -158,9 +166,7 @@ impl Engine {
         } else {
             self.record(batch, Arc::clone(old), Some(state), commit)
                 .await?;
-            if old.unit().is_none() {
-                self.remove_member_rows(batch, &old.path, revision).await?;
-            }
+            self.remove_rows(batch, rows, revision).await?;
         }
         Ok(true)
     }
@@ -325,34 +331,42 @@ impl Engine {
         Ok(Some((changes, clock)))
     }
 
-    /// Removes the rows that a new unit replaces. Their files stay, at all sites that have the unit.
-    pub(super) async fn remove_member_rows(
+    /// Returns the rows that a new unit replaces, with each directory after its entries.
+    pub(super) async fn member_rows(
         &self,
         batch: &mut Batch,
         anchor: &str,
-        revision: u64,
-    ) -> Result<()> {
+    ) -> Result<Vec<Arc<Row>>> {
         let (shape, mut rows) = (Shape::of(anchor), Vec::new());
         let mut pending = match shape {
             Shape::Repository(directory) => self.recorded_in(batch, directory).await?,
             Shape::Database(_) => database_files(shape),
         };
+        let mut visited = BTreeSet::from([anchor.to_owned()]);
         while let Some(Touched { path, .. }) = pending.pop() {
-            if path != anchor && shape.name_of(&path).is_some() {
+            if shape.name_of(&path).is_some() && visited.insert(path.clone()) {
                 let row = self.row(batch, &path).await?;
                 if row.is_directory() {
                     pending.extend(self.recorded_in(batch, &path).await?);
                 }
-                rows.push(path);
+                rows.extend((!row.heads.is_empty()).then_some(row));
             }
         }
-        for path in rows.iter().rev() {
-            let old = self.row(batch, path).await?;
-            if !old.heads.is_empty() {
-                let dot = self.next_dot(batch);
-                self.log_row(batch, &old, old.emptied(), (None, Some(dot)), revision)
-                    .await?;
-            }
+        rows.reverse();
+        Ok(rows)
+    }
+
+    /// Removes the rows of members. Their files stay, at all sites that have the unit.
+    pub(super) async fn remove_rows(
+        &self,
+        batch: &mut Batch,
+        rows: Vec<Arc<Row>>,
+        revision: u64,
+    ) -> Result<()> {
+        for old in rows {
+            let dot = self.next_dot(batch);
+            self.log_row(batch, &old, old.emptied(), (None, Some(dot)), revision)
+                .await?;
         }
         Ok(())
     }
@@ -370,7 +384,7 @@ impl Row {
         let Some((shown, unit)) = self.unit().zip(state.unit.as_ref()) else {
             return false;
         };
-        let has_log = |members| named(members, sqlite::LOGS[0]).is_some();
+        let has_log = |members| named(members, WAL).is_some();
         let is_checkpoint = has_log(shown.members()) && !has_log(&unit.members);
         shown.value.etag == state.value.etag
             && state.roles == self.role_texts()

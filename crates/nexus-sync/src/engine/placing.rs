@@ -158,13 +158,9 @@ impl Engine {
             Follows::from_iter(anchor_follows.map(|it| (shape.anchor_name().to_owned(), it)));
         self.keep_members(old, row, &present, &mut follows).await?;
 
-        // A lock of git stays with its directory, because the command may still be running.
-        let keeps_lock = |entry: &Member| {
-            let parent = entry.name.rsplit_once('/').map_or(GIT_HEAD, |it| it.0);
-            row.unit().is_some() && shape.is_lock(entry) && named(&wanted, parent).is_some()
-        };
+        // Locks go too. A git command that still holds one then fails, instead of writing outdated files.
         for entry in present.iter().rev().filter(|_| is_changed || !is_in_tree) {
-            if named(&wanted, &entry.name).is_none() && !keeps_lock(entry) {
+            if named(&wanted, &entry.name).is_none() {
                 batch.effects.push(removal(entry.source(shape, 0)));
             }
         }
@@ -222,12 +218,15 @@ impl Engine {
                 (path, is_used)
             }
             Shape::Repository(path) => {
-                let is_new =
-                    |it: &&Member| it.value.modified.abs_diff(self.store.now()) < PAUSE_MAX;
-                (
-                    path,
-                    present.iter().filter(is_new).any(|it| shape.is_lock(it)),
-                )
+                let mut is_used = false;
+                for lock in present.iter().filter(|it| shape.is_lock(it)) {
+                    is_used |= lock.value.modified.abs_diff(self.store.now()) < PAUSE_MAX
+                        || self
+                            .store
+                            .is_being_written(&shape.path_of(&lock.name))
+                            .await?;
+                }
+                (path, is_used)
             }
         };
         if !is_used {

@@ -20,6 +20,8 @@ const PAGES_AHEAD_MAX: usize = 7;
 const RENAME_UPDATES_MAX: usize = 250_000;
 /// The small contents of a segment have at most this many bytes.
 const SEGMENT_BYTES_MAX: u64 = FETCH_BYTES_MAX - WHOLE_BYTES_MAX as u64;
+/// A rename stays in one segment if this site lacks at most this many bytes of its small contents.
+const RENAME_BYTES_MAX: u64 = 2 * SEGMENT_BYTES_MAX;
 
 /// The updates that are still to be applied.
 struct Backlog {
@@ -134,12 +136,17 @@ impl Site {
                 Extent::None => return Ok(length),
                 Extent::Whole(count) if start + count <= length => return Ok(length),
                 _ if start > 0 => return Ok(start),
+                Extent::Whole(count)
+                    if sizes(&backlog.updates[..count]).sum::<u64>() <= RENAME_BYTES_MAX =>
+                {
+                    return Ok(count);
+                }
                 Extent::Whole(count) => {
                     let engine = self.engine.lock().await;
                     let mut wants = engine.wanted(&backlog.updates[..count]).await?;
                     wants.retain(|it| !it.is_here() && !is_large(it.remote.size));
                     let bytes: u64 = wants.iter().map(|it| it.remote.size).sum();
-                    return Ok(if bytes <= 2 * SEGMENT_BYTES_MAX {
+                    return Ok(if bytes <= RENAME_BYTES_MAX {
                         count
                     } else {
                         length
@@ -166,9 +173,11 @@ impl Site {
         } = segment;
         let first = updates.iter().rposition(|it| it.moved_from.is_some());
         let last = &updates[first.unwrap_or(updates.len() - 1)..];
-        let mut wants = self.engine.lock().await.wanted(last).await?;
-        wants.retain(|it| is_large(it.remote.size));
-        remote.stage(wants, &mut contents).await?;
+        if sizes(last).any(is_large) {
+            let mut wants = self.engine.lock().await.wanted(last).await?;
+            wants.retain(|it| is_large(it.remote.size));
+            remote.stage(wants, &mut contents).await?;
+        }
         let outcome = match updates.iter().position(|it| contents.lacks(it)) {
             Some(at) if updates[at].id.is_some() => Err(gone(&updates.split_off(at)[0].path)),
             _ => Ok(updates.extract_if(.., |it| contents.lacks(it)).collect()),
@@ -203,4 +212,11 @@ fn fitting(updates: &[Update]) -> usize {
         is_large(size) || bytes > SEGMENT_BYTES_MAX
     });
     last.map_or(updates.len(), |last| last + 1)
+}
+
+fn sizes(updates: &[Update]) -> impl Iterator<Item = u64> {
+    updates
+        .iter()
+        .flat_map(|it| &it.heads)
+        .map(|it| it.value.size)
 }

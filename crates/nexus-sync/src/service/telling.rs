@@ -27,7 +27,7 @@ const WHILE_CONFIRMED: Duration = Duration::from_secs(30);
 fn plural_of(kind: RuleKind) -> &'static str {
     match kind {
         RuleKind::Revocation => "revocations",
-        RuleKind::Hook => "hooks",
+        RuleKind::Hook => "hooks, webhooks and workflows",
         RuleKind::Quota => "quotas",
         RuleKind::Erasure => "erasures",
     }

@@ -290,6 +290,9 @@ impl Store for Mutex<Disk> {
                     "{open} was removed while it was open"
                 );
             }
+            let is_directory = effect.state.iter().any(|it| it.value.kind == DIRECTORY);
+            disk.handle
+                .take_if(|it| is_directory && *it == effect.source.path);
             disk.set(&effect.source.path, effect.state.clone());
         }
         for row in batch.rows.values().flat_map(|slot| &slot.new) {

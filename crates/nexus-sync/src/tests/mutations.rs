@@ -96,7 +96,7 @@ pub(crate) async fn check(input: &[u8]) -> usize {
 
 async fn change_files(a: &Running, b: &Running, work: u8) -> Result<()> {
     let text = format!("{work}\n-\n2\n");
-    match work % 9 {
+    match work % 10 {
         0 => write(&b.files, "/d/f", "1\n-\nmerged\n").await?,
         1 => write(&b.files, "/d/f", "conflict").await?,
         2 => b.remove("/d").await?,
@@ -111,6 +111,12 @@ async fn change_files(a: &Running, b: &Running, work: u8) -> Result<()> {
                 .shares
                 .change_role_texts(a.files.context(), ino, &[], &roles)
                 .await?;
+        }
+        8 => {
+            a.site.engine.lock().await.start_units().await?;
+            a.write("/db", &format!("SQLite format 3\0{text:496}"))
+                .await;
+            a.write("/db-wal", &text).await;
         }
         _ => {
             // The next pull must compare.
@@ -141,7 +147,7 @@ fn rewritten(
     while !rest.is_empty() {
         let mut key = decode_varint(&mut rest)
             .ok()
-            .filter(|it| (8..128).contains(it))?;
+            .filter(|it| (8..256).contains(it))?;
         let (mut number, mut bytes, mut times) = (0, Vec::new(), 1);
         match key & 7 {
             0 => number = decode_varint(&mut rest).ok()?,

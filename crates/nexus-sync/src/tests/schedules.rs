@@ -251,9 +251,12 @@ impl World {
             return violated("a content cannot be sent", &want.remote);
         }
         self.sites[to].disk.lock().staged = wants.iter().map(|it| it.remote.etag.clone()).collect();
-        let heads = updates.iter().flat_map(|it| &it.heads);
-        let withheld = heads.filter(|it| it.location.is_none());
-        self.sites[to].disk.lock().withheld = withheld.map(|it| it.value.etag.clone()).collect();
+        let offered = updates.iter().flat_map(|update| {
+            let heads = update.heads.iter();
+            heads.flat_map(|it| it.sources(&update.path, 0))
+        });
+        let withheld = offered.filter(|(_, is_there)| !is_there);
+        self.sites[to].disk.lock().withheld = withheld.map(|it| it.0.etag).collect();
         while !updates.is_empty() {
             updates = &updates[now(self.sites[to].engine.apply(updates))?..];
             self.check_site(to, &self.sites[to].deleted)?;

@@ -1,10 +1,12 @@
 //! Repositories and databases on real zones. The end-to-end tests use git and SQLite themselves.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use nexus_api::{ResolveConflict, ask};
 use nexus_fs::{At, MkdirOptions, OpenMode};
 
 use super::renames::{rename, sees, set_roles};
-use super::sites::{Running, settle, sites};
+use super::sites::{HOUR, Running, settle, sites};
 
 async fn start<const N: usize>(sites: [&Running; N]) {
     for site in sites {
@@ -87,6 +89,7 @@ async fn a_commit_beats_later_staging_and_a_removal_and_keeps_their_restrictions
     settle(&[&a, &b]).await;
     commit(&a, "main", "second").await;
     b.write("/.git/index", "staged").await;
+    b.write("/.git/refs/heads/new", "first").await;
     set_roles(&b, "/.git/hooks", &["stop"]).await;
     settle(&[&a, &b]).await;
     assert_eq!(b.read("/.git/refs/heads/main").await.unwrap(), "second");
@@ -178,4 +181,43 @@ async fn renames_that_cannot_both_hold_are_listed_until_one_result_is_removed() 
         settle(&[&a, &b]).await;
         assert!(!b.status().await.contains("renamed"));
     }
+}
+
+#[tokio::test]
+async fn a_repository_is_restored_without_a_file_that_was_erased() {
+    let [a, b] = sites().await;
+    start([&a, &b]).await;
+    init(&a).await;
+    a.write("/.git/config", "secret").await;
+    settle(&[&a, &b]).await;
+    commit(&b, "main", "loser").await;
+    commit(&a, "main", "winner").await;
+    settle(&[&a, &b]).await;
+    a.files.erase_tree("/.git/config", false).await.unwrap();
+    restore(&a, "/.git/HEAD", "/lost.git").await;
+    assert_eq!(a.read("/lost.git/refs/heads/main").await.unwrap(), "loser");
+    assert_eq!(a.read("/lost.git/config").await, None);
+}
+
+#[tokio::test]
+async fn a_commit_waits_for_a_running_git_command_and_takes_an_old_lock_away() {
+    let [a, b] = sites().await;
+    start([&a, &b]).await;
+    init(&a).await;
+    settle(&[&a, &b]).await;
+    commit(&a, "main", "second").await;
+    b.write("/.git/index.lock", "").await;
+    assert!(b.pull(&a).await.is_err());
+    b.machine.skew.store(HOUR, Relaxed);
+    let ino = b
+        .files
+        .stat("/.git/index.lock", At::Latest)
+        .await
+        .unwrap()
+        .ino;
+    let handle = b.files.open_handle(ino, OpenMode::ReadWrite).await.unwrap();
+    assert!(b.pull(&a).await.is_err());
+    handle.close().await.unwrap();
+    settle(&[&a, &b]).await;
+    assert_eq!(b.read("/.git/index.lock").await, None);
 }

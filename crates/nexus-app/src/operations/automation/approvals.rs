@@ -14,7 +14,7 @@ use nexus_api::{
     Operation, RemoveHook, RemoveWebhook, Rights, RotateWebhookSecret, SiteApproval, Subscription,
     Workflow, ask,
 };
-use nexus_automation::{ApprovalRequest, OwnSite, Post};
+use nexus_automation::{ApprovalRequest, OwnSite, Post, approving_command};
 use nexus_dispatch::requests::{CheckTrigger, TriggerWorkflow};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
 use nexus_kernel::{Error, Kind, Result};
@@ -179,9 +179,9 @@ fn path_in(answer: &mut AnyAnswer) -> Option<String> {
     answer.get_mut::<Workflow>().map(|it| it.path.clone())
 }
 
-fn not_approved(kind: AutomationKind) -> String {
-    let command = kind.approving_command();
-    format!("not approved at this site; its administrator can run '{command}' in the zone")
+fn not_approved(zone: &str, kind: AutomationKind, name: &str) -> String {
+    let command = approving_command(zone, kind, name);
+    format!("not approved at this site; its administrator can run '{command}'")
 }
 
 impl Arrival {
@@ -219,10 +219,12 @@ impl Arrival {
         if is_own_administrator(&self.call).await? {
             return run_to_completion(self.add_approved(request)).await;
         }
+        let (zone, name) = (self.zone.app.zone_id.clone(), name_in(&request));
         let mut answer = self.serve(request).await?;
+        let name = name.or_else(|| path_in(&mut answer)).unwrap_or_default();
         answer.warnings.push(format!(
             "this does not run yet, because it is {}",
-            not_approved(kind)
+            not_approved(&zone, kind, &name)
         ));
         Ok(answer)
     }
@@ -244,10 +246,11 @@ impl Arrival {
             is_root_administrator,
             asks_others: zone.check_not_shared().is_err(),
         };
+        let advice = not_approved(&zone.app.zone_id, kind, &request.name);
         let (approval, warnings) = own
             .approve(request)
             .await
-            .map_err(|why| why.with("added", not_approved(kind)).outcome_unknown())?;
+            .map_err(|why| why.with("added", advice).outcome_unknown())?;
         if let Some(hook) = answer.get_mut::<Hook>() {
             hook.secret = approval.secret;
         } else if let Some(webhook) = answer.get_mut::<Subscription>() {
@@ -267,7 +270,8 @@ impl Arrival {
         let mark = |name: &String, problem: &mut Option<String>| {
             if waiting.contains(name) {
                 let other = problem.take().map(|it| format!("{it}; "));
-                *problem = Some(other.unwrap_or_default() + &not_approved(kind));
+                *problem =
+                    Some(other.unwrap_or_default() + &not_approved(&zone.app.zone_id, kind, name));
             }
         };
         for hook in answer.get_mut::<Vec<Hook>>().into_iter().flatten() {

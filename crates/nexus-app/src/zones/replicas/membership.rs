@@ -349,6 +349,15 @@ impl Consensus for Replicas {
         self.groups.check_node().await
     }
 
+    async fn check_bucket(&self, zone: &str) -> Result<()> {
+        let listed = self.listed(zone)?;
+        // A single node's zone that names no bucket is on the disk.
+        if listed.bucket.is_none() && matches!(self.owner()?, Owner::Root(..)) {
+            return Ok(());
+        }
+        self.groups.check_bucket(&listed).await
+    }
+
     fn attach(&self, link: Arc<dyn SiteLink>) {
         self.links.lock().insert(link.zone().to_owned(), link);
     }

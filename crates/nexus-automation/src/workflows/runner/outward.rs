@@ -3,29 +3,19 @@
 
 use std::sync::Arc;
 
-use nexus_api::AutomationKind;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Context, Principal, PrincipalKind, Rights};
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::{Entry, Mask, RUN_BYTES_MAX, Runner};
-use crate::sites::{Job, Performed, unapproved};
+use crate::relay::SentStep;
+use crate::sites::{Job, Performed, unapproved_workflow};
 use crate::workflows::Workflows;
 use crate::workflows::actions::{Attempt, model};
 use crate::workflows::catalog::{Enabled, EnabledRecord};
 use crate::workflows::definition::Definition;
 use crate::workflows::step::{Action, Step, with_inner};
 use crate::workflows::template::{Event, Scope};
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct SentStep {
-    /// Counts the inner steps too.
-    number: usize,
-    key: String,
-    event: Value,
-    values: Map<String, Value>,
-}
 
 impl Step {
     pub(super) fn is_outward(&self) -> bool {
@@ -55,7 +45,9 @@ impl Runner {
         match self.context.sites().perform(enabled.digest(), job).await? {
             Performed::Done(output) => entry.mask.stored(output),
             Performed::Failed(why) => Err(Error::unavailable(why)),
-            Performed::Unapproved => Err(unapproved(AutomationKind::Workflow)),
+            Performed::Unapproved => {
+                Err(unapproved_workflow(&self.context, &enabled.definition.path))
+            }
         }
     }
 }

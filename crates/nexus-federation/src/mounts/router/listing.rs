@@ -136,7 +136,7 @@ impl Router {
 
     pub(super) async fn usage(&self, caller: &Caller, request: MeasureUsage) -> Result<Usage> {
         let who = &caller.context;
-        let mut usage = self.in_one_zone(caller, request.clone()).await?;
+        let mut usage = self.walk_one_zone(caller, request.clone()).await?;
         self.name_excluded(who, &request.path, &request.at).await?;
         let at = at_below(&request.at);
         for point in self.below(who, &request.path, &request.at).await?.1 {

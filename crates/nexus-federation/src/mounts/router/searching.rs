@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::{BoxFuture, join_all};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use nexus_api::path::below;
 use nexus_api::quoting::literal_glob;
@@ -21,6 +22,7 @@ use super::merging::{Part, Results, ZONES_AT_ONCE, is_closed, merged};
 use crate::mounts::globs;
 use crate::mounts::mapping::rebase;
 use crate::mounts::space::{Point, at_below};
+use crate::records::Target;
 
 /// The number of passages that a search returns by default.
 const PASSAGES_DEFAULT: usize = 10;
@@ -65,24 +67,36 @@ impl Filter {
     }
 }
 
+/// Asks a mounted zone when its turn comes. A zone that spans sites is asked at once, because the mounts
+/// of other sites must be named before the first result.
 fn part<R, T>(
+    router: &Router,
     who: &Context,
     point: Point,
     request: R,
     filter: &Arc<Filter>,
     path: fn(&T) -> &str,
-) -> Part<T>
+) -> BoxFuture<'static, Part<T>>
 where
     R: Request<Answer = Results<T>>,
     T: Send + 'static,
 {
     let (who, filter, at) = (who.clone(), Arc::clone(filter), point.path.clone());
+    let spans_sites =
+        matches!(&point.mount.target, Target::Zone(name) if point.site.node.spans_sites(name));
+    let router = router.clone();
     let results = async move {
-        let results = point.call(&who, request).await?;
+        let results = router.call_at(&point, &who, request).await?;
         let matches = move |item: &T| std::future::ready(filter.matches(path(item)));
         Ok(results.try_filter(matches).boxed())
     };
-    (at, results.boxed())
+    let mut results: BoxFuture<'static, Result<Results<T>>> = results.boxed();
+    Box::pin(async move {
+        if spans_sites {
+            results = std::future::ready(results.await).boxed();
+        }
+        (at, results)
+    })
 }
 
 /// Returns whether a search with `ignore` skips a mount point because it is in a hidden directory.
@@ -108,7 +122,7 @@ impl Router {
             .is_some();
         let pattern = PathPattern::new(&glob.pattern, &glob.path);
         let Some(pattern) = pattern.ok().filter(|_| !is_inside) else {
-            return self.in_one_zone(caller, Items(glob)).await;
+            return self.walk_one_zone(caller, Items(glob)).await;
         };
         let start = pattern.base_dir();
         let remainder = globs::remainder(&glob.pattern, &glob.path, &start);
@@ -128,11 +142,17 @@ impl Router {
             let mut inner = glob.clone();
             inner.pattern =
                 globs::narrowed(&remainder, below(&point.path, &top).unwrap_or_default());
-            part(who, point, Items(inner), &filter, |entry: &DirEntry| {
-                &entry.path
-            })
+            part(
+                self,
+                who,
+                point,
+                Items(inner),
+                &filter,
+                |entry: &DirEntry| &entry.path,
+            )
         });
-        Ok(merged(own, parts.collect(), |entry| &entry.path))
+        let parts: Vec<_> = parts.collect();
+        Ok(merged(own, join_all(parts).await, |entry| &entry.path))
     }
 
     pub(super) async fn missing_glob_base(
@@ -184,7 +204,7 @@ impl Router {
             .as_ref()
             .is_some_and(|glob| glob.starts_with('/'));
         if points.is_empty() && !(located.is_some() && is_absolute) {
-            return self.in_one_zone(caller, Items(grep)).await;
+            return self.walk_one_zone(caller, Items(grep)).await;
         }
         let filter = Filter::of_files(grep.file_pattern.as_slice(), &top, &grep.path)?;
         let mut inner = grep.clone();
@@ -208,8 +228,9 @@ impl Router {
         (inner.path, inner.at) = ("/".to_owned(), at_below(&grep.at));
         let parts = points
             .into_iter()
-            .map(|point| part(who, point, Items(inner.clone()), &filter, path));
-        let parts = parts.collect();
+            .map(|point| part(self, who, point, Items(inner.clone()), &filter, path));
+        let parts: Vec<_> = parts.collect();
+        let parts = join_all(parts).await;
         let own = self.in_one_zone(caller, Items(grep)).await?;
         Ok(merged(own, parts, path).take(matches_max).boxed())
     }
@@ -249,7 +270,7 @@ impl Router {
                 .iter_mut()
                 .for_each(|glob| _ = rebase(glob, &start, "/"));
         }
-        let mut answer = self.in_one_zone(caller, search.clone()).await?;
+        let mut answer = self.walk_one_zone(caller, search.clone()).await?;
         let (top, mut points) = self.below(who, &path, &search.at).await?;
         if points.is_empty() {
             return Ok(answer);

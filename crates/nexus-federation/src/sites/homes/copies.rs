@@ -3,18 +3,22 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_kernel::{Kind, Result};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use nexus_api::{ROOT_ZONE, ReplicationLevel};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::HomeCall;
 use super::operations::ToHome;
 use crate::site::Site;
-use crate::sites::mechanisms::SiteId;
-use crate::sites::messages::{Payload, to_json};
+use crate::sites::mechanisms::{Progress, SiteId};
+use crate::sites::messages::{CONTROL, Control, Payload, to_json};
 use crate::sites::roster::Roster;
+use crate::transport::calls::Call;
 
 /// This many of the largest tasks fit in a message.
 const PAGE: usize = 64;
@@ -63,6 +67,51 @@ impl Roster {
             }
         }
     }
+
+    #[compile_once]
+    pub(in crate::sites) async fn copy_tasks_now(&self, home: SiteId) -> Result<()> {
+        let group = self.group()?;
+        self.check_settled(&group)?;
+        if group.is_voting || group.home() != Some(home) {
+            return Err(self.is_busy());
+        }
+        self.ask_zone(HomeCall::CopyTasks(home)).await
+    }
+
+    /// Serves [`HomeCall::AwaitCopies`].
+    #[compile_once]
+    pub(super) async fn have_tasks_copied(&self, sites: u32, wait_ms: u64) -> Result<bool> {
+        let Some(group) = self.group().ok().filter(|it| it.is_home()) else {
+            return Ok(false);
+        };
+        let mut asking = FuturesUnordered::new();
+        for site in group.others() {
+            asking.push(self.until_copied_by(site));
+        }
+        let enough = async {
+            for _ in 0..sites {
+                asking.next().await;
+            }
+        };
+        match timeout(Duration::from_millis(wait_ms).max(PAUSE_MIN), enough).await {
+            Ok(()) => Ok(true),
+            Err(_) => Err(Error::unavailable(
+                "the zone's unfinished tasks have not reached enough sites yet; wait again, or see \
+                 `nexus zones status`",
+            )),
+        }
+    }
+
+    #[compile_once]
+    async fn until_copied_by(&self, site: SiteId) {
+        loop {
+            match self.send(site, CONTROL, to_json(&Control::CopyTasks)).await {
+                // A version that cannot read the message keeps no tasks.
+                Err(error) if error.kind() != Kind::InvalidArgument => sleep(PAUSE_MIN).await,
+                _ => return,
+            }
+        }
+    }
 }
 
 /// One queue, such as one whose directory has not arrived yet, must not hold back the others.
@@ -94,6 +143,34 @@ impl Site {
                 to_json(&())
             }
         })
+    }
+
+    /// At the home, waits until the open tasks have reached `level` too. `reached` is the progress of
+    /// the files, and the result that of both.
+    pub(in crate::sites) async fn await_task_copies(
+        &self,
+        mut reached: Progress,
+        level: ReplicationLevel,
+        wait_ms: u64,
+    ) -> Result<Progress> {
+        let sites = match level {
+            ReplicationLevel::All => reached.copies.saturating_sub(1),
+            ReplicationLevel::Quorum => reached.copies / 2,
+            _ => 0,
+        };
+        let files = self.state.files(&Context::system());
+        if files.open_tasks(Bytes::new(), 1).await?.is_some() {
+            let zone = self.state.name.clone();
+            let call = Call::Home(HomeCall::AwaitCopies {
+                zone,
+                sites,
+                wait_ms,
+            });
+            if self.call::<bool>(ROOT_ZONE, call).await? {
+                reached.reached = reached.reached.min(sites + 1);
+            }
+        }
+        Ok(reached)
     }
 
     /// Makes this site's copies match the open tasks of the home.

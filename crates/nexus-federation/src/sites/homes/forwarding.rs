@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_api::{
-    AcquireLock, BatchStep, CompleteTask, CompletedTask, CurrentRevision, Forced, Lease, LockPage,
-    LockState, Operation, ROOT_ZONE, Right, Stat, StatPath, SubmitTask, SubmitTasks,
-    SubmittedTasks, Task, ask,
+    AcquireLock, BatchStep, CancelTask, ClearQueue, CompleteTask, CompletedTask, CurrentRevision,
+    Forced, Lease, LockPage, LockState, Operation, ROOT_ZONE, Right, Stat, StatPath, SubmitTask,
+    SubmitTasks, SubmittedTasks, Task, ask,
 };
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
 use nexus_fs::Session;
@@ -101,7 +101,7 @@ impl Site {
             let files = self.state.files(&caller.context);
             *resource = files.resource_for_home(resource).await?;
         }
-        let (written, submits_to) = (written_paths(&request), submits_to(&request));
+        let (written, effect) = (written_paths(&request), effect_on_copies(&request));
         let message = Message {
             sender: self.describe_sender(&caller).await?,
             after: self.version_vector(codec.awaits != Awaits::Nothing).await,
@@ -128,13 +128,11 @@ impl Site {
                  'nexus zones status'"
             ));
         }
-        if let Some(queue) = submits_to
-            && let Err(error) = self
-                .copy_submitted(home, &caller, &queue, &mut answer)
-                .await
+        if let Some(effect) = effect
+            && let Err(error) = self.update_copies(home, &caller, effect, &mut answer).await
         {
             answer.warnings.push(format!(
-                "only the home site {name} has the submitted tasks so far: {error}"
+                "only the home site {name} has this change of the tasks so far: {error}"
             ));
         }
         mark_inodes(&mut answer);
@@ -143,23 +141,34 @@ impl Site {
         Ok(answer)
     }
 
-    /// A task that this site acknowledges must not be lost with the home.
-    async fn copy_submitted(
+    /// If the home is lost, a task that this site has submitted must not vanish, and one that it has
+    /// ended must not return.
+    async fn update_copies(
         &self,
         home: SiteId,
         caller: &Caller,
-        queue: &str,
+        effect: Effect,
         answer: &mut AnyAnswer,
     ) -> Result<()> {
-        let mut ids = Vec::new();
-        if let Some(task) = answer.get_mut::<Task>() {
-            ids.push(task.id.clone());
-        } else if let Some(tasks) = answer.get_mut::<SubmittedTasks>() {
-            ids.clone_from(&tasks.ids);
-        }
         let files = self.state.files(&caller.context);
-        let queue = files.queue_in_zone(queue).await?;
-        self.fetch_copies(home, &queue, &ids).await
+        match effect {
+            Effect::Adds(queue) => {
+                let mut ids = Vec::new();
+                if let Some(task) = answer.get_mut::<Task>() {
+                    ids.push(task.id.clone());
+                } else if let Some(tasks) = answer.get_mut::<SubmittedTasks>() {
+                    ids.clone_from(&tasks.ids);
+                }
+                let queue = files.queue_in_zone(&queue).await?;
+                self.fetch_copies(home, &queue, &ids).await
+            }
+            Effect::Ends(queue, id) => {
+                let (queue, ids) = (files.queue_in_zone(&queue).await?, vec![id]);
+                let system = self.state.files(&Context::system());
+                system.drop_task_copies(&queue, &ids).await
+            }
+            Effect::Clears => self.copy_tasks_of(home).await,
+        }
     }
 
     async fn describe_sender(&self, caller: &Caller) -> Result<Sender> {
@@ -247,11 +256,25 @@ impl Site {
     }
 }
 
-/// Returns the queue to which a request adds tasks.
-fn submits_to(request: &AnyRequest) -> Option<String> {
+/// What a request does to the open tasks of a queue.
+enum Effect {
+    Adds(String),
+    /// The queue, and the id of the task.
+    Ends(String, String),
+    Clears,
+}
+
+fn effect_on_copies(request: &AnyRequest) -> Option<Effect> {
     let first = || request.get::<SubmitTasks>()?.tasks.first();
-    let task = request.get::<SubmitTask>().or_else(first);
-    task.map(|it| it.queue.clone())
+    if let Some(task) = request.get::<SubmitTask>().or_else(first) {
+        Some(Effect::Adds(task.queue.clone()))
+    } else if let Some(it) = request.get::<CompleteTask>() {
+        Some(Effect::Ends(it.queue.clone(), it.id.clone()))
+    } else if let Some(it) = request.get::<CancelTask>() {
+        Some(Effect::Ends(it.queue.clone(), it.id.clone()))
+    } else {
+        request.get::<ClearQueue>().map(|_| Effect::Clears)
+    }
 }
 
 /// Returns the path that each step of a completion leaves behind.

@@ -1,6 +1,6 @@
 //! Brings back a repository or database that lost a conflict, in one commit.
 
-use nexus_fs::identity::{GIT_HEAD, GIT_OBJECTS};
+use nexus_fs::identity::GIT_OBJECTS;
 use nexus_fs::{BatchStep, MkdirOptions, MoveOptions, RemoveOptions, Session};
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_service_api::Action;
@@ -9,7 +9,7 @@ use nexus_tree::path;
 use super::Site;
 use crate::records::{Row, Version};
 use crate::store::Store;
-use crate::units::{Member, Shape, named};
+use crate::units::{GIT_LOCK, Member, Shape, named};
 
 #[nexus_macros::declare_send]
 impl Site {
@@ -26,62 +26,75 @@ impl Site {
             self.permit_reading(files, &from.path_of(&member.name))
                 .await?;
         }
-        let (shape, present, _lock) = match from {
+        match from {
             _ if replaces => {
-                let lock = self.store.lock_out(&row.path).await?.ok_or_else(|| {
+                let _lock = self.store.lock_out(&row.path).await?.ok_or_else(|| {
                     Error::conflict("a program is using the database; close it, and try again")
                         .with("path", &row.path)
                 })?;
                 let engine = self.scan().await;
                 let present = engine.entries_of(from, engine.state.scanned).await?;
-                (from, present, Some(lock))
+                drop(engine);
+                self.write_members(files, (row, loser), from, &present)
+                    .await
             }
             Shape::Repository(_) => {
                 files.mkdir(to, MkdirOptions::default()).await?;
-                let (objects, copy) = (from.path_of(GIT_OBJECTS), path::join(to, GIT_OBJECTS));
-                files.copy(&objects, &copy, MoveOptions::default()).await?;
-                (Shape::Repository(to), Vec::new(), None)
+                let filled = async {
+                    let (objects, copy) = (from.path_of(GIT_OBJECTS), path::join(to, GIT_OBJECTS));
+                    files.copy(&objects, &copy, MoveOptions::default()).await?;
+                    self.write_members(files, (row, loser), Shape::Repository(to), &[])
+                        .await
+                };
+                let filled = filled.await;
+                if filled.is_err() {
+                    discard(files, to).await;
+                }
+                filled
             }
-            Shape::Database(_) if path::split(to).is_some_and(|it| it.1 == GIT_HEAD) => {
-                return Err(Error::invalid(
-                    "a database cannot be named HEAD; choose another name",
-                ));
+            Shape::Database(_) => {
+                self.write_members(files, (row, loser), Shape::Database(to), &[])
+                    .await
             }
-            Shape::Database(_) => (Shape::Database(to), Vec::new(), None),
-        };
-        let mut drafts = Vec::new();
-        let replaced = async {
-            let mut steps = removals(shape, &present, loser.members());
+        }
+    }
+
+    /// Writes the members that differ under temporary names, and then renames them all. An erased member is
+    /// left out.
+    #[nexus_macros::compile_once]
+    async fn write_members(
+        &self,
+        files: &Session,
+        (row, loser): (&Row, &Version),
+        shape: Shape<'_>,
+        present: &[Member],
+    ) -> Result<()> {
+        let (anchor, mut drafts) = (shape.path_of(shape.anchor_name()), Vec::new());
+        let written = async {
+            let mut steps = removals(shape, present, loser.members());
             for member in loser.members() {
-                let (path, here) = (shape.path_of(&member.name), named(&present, &member.name));
-                if here.is_some_and(|it| it.value.etag == member.value.etag) {
+                let (path, here) = (shape.path_of(&member.name), named(present, &member.name));
+                let source = member.source(Shape::of(&row.path), 0);
+                if here.is_some_and(|it| it.value.etag == source.etag) {
                     continue;
                 } else if member.is_directory() {
                     let options = MkdirOptions::default();
                     steps.push(BatchStep::Mkdir { path, options });
-                    continue;
+                } else if path == anchor || self.store.has(&source).await? {
+                    let draft = format!("{anchor}.{}{GIT_LOCK}", drafts.len());
+                    self.restore(files, &row.path, (&member.value, &source), (&draft, false))
+                        .await?;
+                    drafts.push(draft.clone());
+                    steps.push(rename(draft, path, here.is_some()));
                 }
-                let draft = format!(
-                    "{}.{}.lock",
-                    shape.path_of(shape.anchor_name()),
-                    drafts.len()
-                );
-                let content = (&member.value, &member.source(from, 0));
-                self.restore(files, &row.path, content, (&draft, false))
-                    .await?;
-                drafts.push(draft.clone());
-                steps.push(rename(draft, path, replaces));
             }
-            match steps.is_empty() {
-                true => Ok(()),
-                false => files.batch(steps, Durability::Sync).await.map(drop),
-            }
+            files.batch(steps, Durability::Sync).await.map(drop)
         };
-        let replaced = replaced.await;
-        for draft in drafts.iter().filter(|_| replaced.is_err()) {
-            _ = files.remove(draft, RemoveOptions::default()).await;
+        let written = written.await;
+        for draft in drafts.iter().filter(|_| written.is_err()) {
+            discard(files, draft).await;
         }
-        replaced
+        written
     }
 
     /// Checks the right to read a path, or the nearest directory above it that exists.
@@ -118,4 +131,13 @@ fn rename(from: String, to: String, replaces: bool) -> BatchStep {
         options.replace = nexus_fs::Replace::Refuse;
     }
     BatchStep::Rename { from, to, options }
+}
+
+/// Removes what a failed restore has created. The caller hears of the first error.
+async fn discard(files: &Session, path: &str) {
+    let options = RemoveOptions {
+        recursive: true,
+        ..RemoveOptions::default()
+    };
+    _ = files.remove(path, options).await;
 }

@@ -68,7 +68,9 @@ impl World {
 
 /// Checks that each repository is as some commit has left it.
 pub(super) fn check(disk: &Disk) -> Result<()> {
-    for top in PLACES {
+    // An unfinished removal can leave a directory that is no repository.
+    let is_repository = |top: &&str| disk.get(&format!("{top}/objects")).is_some();
+    for top in PLACES.into_iter().filter(is_repository) {
         let head = disk.get(&format!("{top}/HEAD")).map(|it| &it.value.etag);
         let branches = branches(disk, top);
         if !branches.iter().map(|it| &it.1).eq(head) {
