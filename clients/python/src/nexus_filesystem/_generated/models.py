@@ -1108,6 +1108,12 @@ class Sharing(Model):
     restricted_at: str | None
     revision: int
 
+class SiteApproval(Model):
+    """A hook, webhook or workflow that this site has approved."""
+    name: str
+    secret: str | None = None
+    target: str
+
 class SiteConflict(Model):
     """A version of a file that lost against a concurrent change."""
     author: str
@@ -1726,13 +1732,13 @@ __all__ = ["AccessChange", "AccountAuthorization", "AccountProvider", "ActivityP
     "RemoveStepParam", "RenameStepParam", "ReplicaInvitation", "Replicated", "RestoreReport", "RetentionPolicy",
     "RetentionPolicyKeep", "RevokedAccount", "RunFailure", "RunPage", "RunStep", "S3Credential", "Save",
     "SearchAnswer", "SearchStatus", "ServiceRow", "SessionReview", "SessionSummary", "SetRetentionKeepParam",
-    "Sharing", "SiteConflict", "Skill", "SkillArchive", "SkillFile", "SkillList", "SkillProposal", "SkillProposals",
-    "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn", "SqlSchema", "SqlTable", "Stat", "StorageEntry",
-    "StoragePart", "StorageUsage", "StoreAccount", "StoreMount", "StoreSync", "SubmitTaskParam", "SubmittedTasks",
-    "Subscription", "Tags", "TakenTask", "Task", "TaskPage", "TaskQueue", "TaskQueuePage", "ToldRelation",
-    "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange", "TreeDiffPage", "TreeEvent", "UndoConflict",
-    "UndoEffect", "UndoJob", "UndoLines", "UndoMerged", "UndoRemainder", "UndoReport", "UnfinishedUpload",
-    "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage", "Usage", "User", "Verdict",
-    "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage", "WriteStepParam",
-    "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement", "ZoneShare", "ZoneSplit",
-    "ZoneStatus"]
+    "Sharing", "SiteApproval", "SiteConflict", "Skill", "SkillArchive", "SkillFile", "SkillList", "SkillProposal",
+    "SkillProposals", "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn", "SqlSchema", "SqlTable", "Stat",
+    "StorageEntry", "StoragePart", "StorageUsage", "StoreAccount", "StoreMount", "StoreSync", "SubmitTaskParam",
+    "SubmittedTasks", "Subscription", "Tags", "TakenTask", "Task", "TaskPage", "TaskQueue", "TaskQueuePage",
+    "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange", "TreeDiffPage", "TreeEvent",
+    "UndoConflict", "UndoEffect", "UndoJob", "UndoLines", "UndoMerged", "UndoRemainder", "UndoReport",
+    "UnfinishedUpload", "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage", "Usage",
+    "User", "Verdict", "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage",
+    "WriteStepParam", "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement",
+    "ZoneShare", "ZoneSplit", "ZoneStatus"]

@@ -65,6 +65,11 @@ class Operations:
             limit: int | None = None, session: str | None = None) -> m.ReadPage:
         """List recorded reads, newest first. Requires admin rights."""
 
+    @operation("POST", "automation/approve", body=True)
+    def approve_automation(self, name: str, *, if_match: str | None = None,
+            kind: Literal["hook", "webhook", "workflow"] | None = None) -> m.SiteApproval:
+        """Let this site run a hook, webhook or workflow of a zone that has several sites. Requires admin rights."""
+
     @operation("GET", "backups")
     def list_backups(self, *, destination: str | None = None) -> list[m.BackupInfo]:
         """List the backups in a bucket, oldest first. Requires admin rights."""
