@@ -100,7 +100,7 @@ enum ToRoot {
 /// The messages that a root zone accepts: its own, and those that it passes on to a zone's leader.
 #[derive(Serialize, Deserialize)]
 enum Addressed<L> {
-    Root(ToRoot),
+    Root(Box<ToRoot>),
     Leader(L),
 }
 
@@ -193,7 +193,7 @@ impl Sites {
     }
 
     async fn ask_root<T: DeserializeOwned>(&self, message: ToRoot) -> Result<T> {
-        let message = json!(Addressed::<()>::Root(message));
+        let message = json!(Addressed::<()>::Root(Box::new(message)));
         parsed(self.relay.get()?.ask(&self.zone, message).await?)
     }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use nexus_client::{Client, LeftOut, ReadOptions};
 use nexus_kernel::{Error, Result};
 use nexus_types::{Conflicts, SiteConflict};
+use parking_lot::Mutex;
 
 /// Returns the conflicts in a client's tree. No volume may use the client's request id, because it
 /// would take a restored file for its own change, and keep the former content in its caches.
@@ -14,29 +15,25 @@ use nexus_types::{Conflicts, SiteConflict};
 #[must_use]
 pub fn conflicts_of(client: Client) -> Arc<dyn Conflicts> {
     // Each mounted zone is asked by itself.
-    Arc::new(RemoteConflicts(client.noting_left_out(LeftOut::default())))
+    Arc::new(RemoteConflicts {
+        client: client.noting_left_out(LeftOut::default()),
+        reading: Mutex::default(),
+    })
 }
 
-struct RemoteConflicts(Client);
+struct RemoteConflicts {
+    client: Client,
+    /// The etag and the content of the loser that is being read, because a version has no byte ranges.
+    reading: Mutex<Option<(String, Bytes)>>,
+}
 
-#[async_trait]
-impl Conflicts for RemoteConflicts {
-    async fn mount_points(&self) -> Result<Vec<String>> {
-        self.0.mount_points().await
-    }
-
-    async fn list(&self, path: &str, limit: usize) -> Result<Vec<SiteConflict>> {
-        self.0.first_conflicts(path, limit).await
-    }
-
-    async fn read(&self, conflict: &SiteConflict, offset: u64, length: usize) -> Result<Bytes> {
+impl RemoteConflicts {
+    async fn whole(&self, conflict: &SiteConflict) -> Result<Bytes> {
         let options = ReadOptions {
-            offset,
-            length: Some(length as u64),
             version: conflict.version,
             ..ReadOptions::default()
         };
-        let read = self.0.read(&conflict.path, options).await?;
+        let read = self.client.read(&conflict.path, options).await?;
         if read.stat.etag.as_ref() != Some(&conflict.etag) {
             return Err(Error::conflict(
                 "another file has taken the path of the conflict; list the conflicts again",
@@ -44,8 +41,37 @@ impl Conflicts for RemoteConflicts {
         }
         Ok(read.bytes)
     }
+}
+
+#[async_trait]
+impl Conflicts for RemoteConflicts {
+    async fn mount_points(&self) -> Result<Vec<String>> {
+        self.client.mount_points().await
+    }
+
+    async fn list(&self, path: &str, limit: usize) -> Result<Vec<SiteConflict>> {
+        self.client.first_conflicts(path, limit).await
+    }
+
+    async fn read(&self, conflict: &SiteConflict, offset: u64, length: usize) -> Result<Bytes> {
+        let known = self
+            .reading
+            .lock()
+            .take()
+            .filter(|it| it.0 == conflict.etag);
+        let content = match known {
+            Some((_, content)) => content,
+            None => self.whole(conflict).await?,
+        };
+        let start = offset.min(content.len() as u64) as usize;
+        let end = content.len().min(start.saturating_add(length));
+        if end < content.len() {
+            *self.reading.lock() = Some((conflict.etag.clone(), content.clone()));
+        }
+        Ok(content.slice(start..end))
+    }
 
     async fn resolve(&self, conflict: &SiteConflict, restore_to: Option<String>) -> Result<()> {
-        self.0.resolve_conflict(conflict, restore_to).await
+        self.client.resolve_conflict(conflict, restore_to).await
     }
 }

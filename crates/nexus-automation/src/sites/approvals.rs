@@ -140,7 +140,7 @@ impl Approvals {
 
     pub(super) async fn answer(&self, zone: &str, message: Addressed<ToLeader>) -> Result<Value> {
         let message = match message {
-            Addressed::Root(message) => message,
+            Addressed::Root(message) => *message,
             Addressed::Leader(message) => return self.ask_leader(zone, message).await,
         };
         match message {

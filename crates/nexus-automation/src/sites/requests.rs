@@ -87,7 +87,7 @@ impl OwnSite {
     }
 
     async fn ask<T: DeserializeOwned>(&self, message: ToRoot) -> Result<T> {
-        self.send(Addressed::Root(message)).await
+        self.send(Addressed::Root(Box::new(message))).await
     }
 
     /// Fails if this site could not call a URL or program.

@@ -144,14 +144,12 @@ impl Site {
         request: AnyRequest,
     ) -> Result<AnyAnswer> {
         let (state, mount) = (&self.state, &point.mount);
-        caller
-            .context
-            .principal
-            .check_in_force(|| state.clock.now())?;
+        let principal = &caller.context.principal;
+        principal.check_in_force(|| state.clock.now())?;
         let only_commits =
             request.policy.retry == Retry::WithKey && request.row.right != Right::Read;
         if mount.target != Target::Here {
-            state.check_may_cross(&caller.context.principal, mount)?;
+            state.check_may_cross(principal, mount)?;
             // A commit beyond the mount proves nothing about this zone's keys and roles. A follower has passed
             // its whole barrier.
             if only_commits && !is_preparation(&request) && !state.is_read_only {

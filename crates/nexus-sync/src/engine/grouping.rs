@@ -147,8 +147,9 @@ impl Engine {
             None => self.member_rows(batch, &old.path).await?,
             Some(_) => Vec::new(),
         };
-        // The other sites have a copy of such a lock, which would stay if its removal were not sent.
-        if !shape.is_database() && rows.iter().any(|it| it.path.ends_with(GIT_LOCK)) {
+        // A conflict must stay listed, and the other sites must hear of the removal of a lock that they have.
+        let is_lock = |row: &Row| !shape.is_database() && row.path.ends_with(GIT_LOCK);
+        if rows.iter().any(|it| is_lock(it) || !it.losers().is_empty()) {
             return Ok(false);
         }
         let mut state = self.state_of(batch, shape, members, &earlier).await?;

@@ -281,7 +281,18 @@ impl World {
         }
         self.apply(from, to, &updates)?;
         if comparison.is_done {
-            let removals = now(self.sites[to].engine.removals(&mut comparison))?;
+            let mut removals = now(self.sites[to].engine.removals(&mut comparison))?;
+            // The other site may have lost its disk since it listed a unit.
+            let is_gone = |update: &mut Update| {
+                let mut sources = update
+                    .heads
+                    .iter()
+                    .flat_map(|it| it.sources(&update.path, 0));
+                sources.any(|(it, _)| !self.sites[from].disk.lock().has(&it))
+            };
+            for update in removals.extract_if(.., is_gone) {
+                comparison.skip(&update);
+            }
             self.apply(from, to, &removals)?;
             self.comparisons += 1;
             if comparison.skipped > 0 && self.random.below(2) == 0 {
