@@ -105,7 +105,13 @@ impl Engine {
     }
 
     fn remember_removal(&mut self, old: &Row, newest: u64, commit: &LocalCommit) {
-        if old.is_directory() || commit.is_replayed {
+        if old.is_directory() {
+            // A new directory of this name may lack the restriction of the old one.
+            for removed in &mut self.removed {
+                removed.may_pass_losers &= !path::is_within(&removed.row.path, &old.path);
+            }
+            return;
+        } else if commit.is_replayed {
             return;
         }
         let only_moves = |is_fit: fn(&str, &str) -> bool| {

@@ -206,3 +206,16 @@ async fn late_appends_follow_a_rotated_log_and_leave_the_new_one_alone() {
     assert_eq!(b.read("/log").await.unwrap(), "a1\na2\n");
     assert!(b.conflicts(&b.files).await.is_empty());
 }
+
+#[tokio::test]
+async fn a_conflict_does_not_return_in_a_new_directory_of_the_same_name() {
+    let [a, b] = sites().await;
+    a.write("/d/f", "secret").await;
+    set_roles(&a, "/d", &["stop"]).await;
+    b.write("/d/f", "winner").await;
+    settle(&[&a, &b]).await;
+    a.remove("/d").await.unwrap();
+    a.write("/d/f", "public").await;
+    settle(&[&a, &b]).await;
+    assert!(b.conflicts(&b.files).await.is_empty());
+}
