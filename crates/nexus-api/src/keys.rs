@@ -24,6 +24,7 @@ operations! { "keys":
     ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations" [Zone; Stays];
     CreateS3Credential => S3Credential:
         "create_s3_credential", Post "/api/v2/s3/credentials", "Admin/CreateS3Credential" [Zone; Stays];
+    AddS3Host => (): "add_s3_host", Post "", "Admin/AddS3Host" [Zone; Stays];
 }
 
 /// The kind of a principal, which is the identity that a caller acts as.
@@ -347,9 +348,37 @@ pub struct CreateS3Credential {
     #[serde_as(as = "Option<Rfc3339>")]
     #[serde(default)]
     pub expires: Option<Timestamp>,
-    /// The host in the endpoint of the S3 clients, such as `nexus.example.org`. Without it, they must
-    /// name the bucket in the path, and not in the host name.
+    /// The host in the endpoint of the S3 clients, such as `nexus.example.org`. Without it, the
+    /// credential remembers the host names at which it is created and used.
     pub host: Option<String>,
+    /// The host that this request was sent to, which the node fills in.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub reached_at: Option<String>,
+}
+
+/// Add a host name to an S3 credential of your key that was created without a host. The S3 gateway
+/// sends this.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct AddS3Host {
+    /// The public id of the credential.
+    pub key_id: String,
+    /// The host name.
+    pub host: String,
+}
+
+/// The hosts at which the clients of an S3 credential reach the node.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct S3Hosts {
+    /// The public id of the credential.
+    pub key_id: String,
+    /// The hosts, each of which may have a port.
+    pub hosts: Vec<String>,
+    /// Whether the credential was created with a host, and therefore takes no other.
+    pub is_fixed: bool,
 }
 
 /// A new S3 credential. Its access key id and secret are not stored, and are returned only this once.

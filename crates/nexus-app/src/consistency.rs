@@ -24,7 +24,6 @@ use crate::numbering::{Numbering, check_numbering};
 /// The warnings name this many sites and failures, so that they fit into a header.
 const SITES_NAMED_MAX: usize = 16;
 const FAILURES_NAMED_MAX: usize = 2;
-const REMOVE_MEMBER: &str = "nexus groups remove";
 
 /// A change that is meant to hold at all sites of its zone.
 pub(crate) struct SharedChange {
@@ -38,6 +37,8 @@ pub(crate) struct SharedChange {
     lifts: bool,
     /// Whether the change deletes a relationship that this site lacks, of which no other site hears.
     misses: bool,
+    /// Whether the change removes members from a group.
+    removes_members: bool,
 }
 
 /// Sentences about the sites that have not confirmed some rules.
@@ -105,11 +106,8 @@ fn rule_of(request: &AnyRequest) -> Option<(RuleKind, &'static str)> {
         (RuleKind::Revocation, "nexus users")
     } else if request.get::<SuspendAgent>().is_some() || request.get::<RemoveAgent>().is_some() {
         (RuleKind::Revocation, "nexus agents")
-    } else if request
-        .get()
-        .is_some_and(|it: &ChangeGroup| !it.remove.is_empty())
-    {
-        (RuleKind::Revocation, REMOVE_MEMBER)
+    } else if removes_members(request) {
+        (RuleKind::Revocation, "nexus groups remove")
     } else if ends_relationship {
         (RuleKind::Revocation, "nexus relations delete")
     } else if request.get::<Forget>().is_some() {
@@ -127,6 +125,12 @@ fn rule_of(request: &AnyRequest) -> Option<(RuleKind, &'static str)> {
     } else {
         return None;
     })
+}
+
+fn removes_members(request: &AnyRequest) -> bool {
+    request
+        .get()
+        .is_some_and(|it: &ChangeGroup| !it.remove.is_empty())
 }
 
 fn in_zone(zone: &str, command: &str) -> String {
@@ -162,6 +166,7 @@ impl ServedZone {
             hook,
             lifts,
             misses: self.deletes_missing(request),
+            removes_members: removes_members(request),
         })
     }
 
@@ -353,7 +358,7 @@ impl SharedChange {
 
     /// Adds to the refusal to remove an unknown member that other sites may have that member.
     pub(crate) fn explain(&self, error: Error) -> Error {
-        if self.command != REMOVE_MEMBER || error.kind() != Kind::NotFound {
+        if !self.removes_members || error.kind() != Kind::NotFound {
             return error;
         }
         let advice = format!(

@@ -79,12 +79,28 @@ impl<A> Codec<A> {
     ///
     /// Returns `InvalidArgument` if the request cannot be decoded, or the error of the operation.
     pub async fn call(&self, zone: &ZoneClient, request: Bytes) -> Result<A> {
+        self.call_with(zone, request, |_| {}).await
+    }
+
+    /// Works like [`call`](Self::call), after `complete` has added to the decoded request what only
+    /// the protocol knows.
+    ///
+    /// # Errors
+    ///
+    /// As [`call`](Self::call).
+    pub async fn call_with(
+        &self,
+        zone: &ZoneClient,
+        request: Bytes,
+        complete: impl FnOnce(&mut AnyRequest),
+    ) -> Result<A> {
         // The encoded request is kept to the end, because it carries the reservation of its memory.
         let (decode, encoded) = (self.decode, request.clone());
-        let decoded = match request.len() > DECODED_IN_PLACE_MAX {
+        let mut decoded = match request.len() > DECODED_IN_PLACE_MAX {
             true => nexus_resources::cpu::compute(move || decode(encoded)).await??,
             false => decode(encoded)?,
         };
+        complete(&mut decoded);
         zone.dispatch(decoded).await.map(&self.encode)
     }
 }

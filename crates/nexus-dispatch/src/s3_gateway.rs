@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
+use nexus_api::S3Hosts;
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::{Context, RETRY_AFTER_MS};
 
@@ -31,15 +32,15 @@ pub trait S3Call: Send + Sync + 'static {
     /// after the signature has been verified.
     async fn admit(&self, access_key: &str) -> Result<ZoneClient>;
 
-    /// Returns a client for the gateway's own lookups, whose refusals are not those of the request.
+    /// Returns a client for the gateway's own requests, whose refusals are not those of the request.
     fn unaudited(&self, context: Context) -> ZoneClient;
 
     /// Returns the setting `public_url`.
     fn public_url(&self) -> Option<&str>;
 
-    /// Returns the node's host as the request's credential remembers it. A form names its credential
-    /// too late for this.
-    fn credential_host(&self) -> Option<String>;
+    /// Returns the hosts that the request's credential remembers. A form names its credential too late
+    /// for this.
+    fn credential_hosts(&self) -> Option<S3Hosts>;
 
     /// Reserves memory for a body that is held whole, until the request ends.
     async fn reserve(&self, bytes: u64) -> Result<()>;

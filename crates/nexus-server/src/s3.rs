@@ -11,7 +11,7 @@ use http::header::{CONTENT_SECURITY_POLICY, VARY, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::BodyExt;
-use nexus_api::{Changed, Right};
+use nexus_api::{Changed, Right, S3Hosts};
 use nexus_app::Itinerary;
 use nexus_dispatch::s3_gateway::S3Call;
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher, ZoneClient};
@@ -188,9 +188,9 @@ impl S3Call for Call {
         self.shared.services.public_url.as_deref()
     }
 
-    fn credential_host(&self) -> Option<String> {
+    fn credential_hosts(&self) -> Option<S3Hosts> {
         let people = self.shared.services.people.as_ref()?;
-        people.s3_host(&self.named.as_ref()?.access_key)
+        people.s3_hosts(&self.named.as_ref()?.access_key)
     }
 
     async fn reserve(&self, bytes: u64) -> Result<()> {

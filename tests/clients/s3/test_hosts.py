@@ -30,7 +30,7 @@ const s3 = new S3({requestHandler: {httpAgent: new Agent({lookup})}}), Bucket = 
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     with Node(tmp_path_factory.mktemp("hosts"), "--set", "public_url=https://public.test") as node:
         node.nexus("write", "-p", "/reports/q1.csv", "the report")
-        for name in ["uploads", "with.dots"]:
+        for name in ["uploads", "with.dots", "written"]:
             node.nexus("mkdir", f"/{name}")
         yield node
 
@@ -47,6 +47,16 @@ def loopback(server: Node, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def client(server: Node, host: str, style: str, remembered: str | None, **config: str) -> Any:
     """Returns a client for the endpoint `host`, whose credential was created for `remembered`."""
     credential = server.rest("POST", "s3/credentials", json={"host": remembered} if remembered else {}).json()
+    return connect(server, credential, host, style, **config)
+
+
+def without_host(server: Node, key: str | None = None, at: str = "127.0.0.1") -> Any:
+    """Creates a credential as the programs of release 0.2 do, in a request to the host `at`."""
+    url, headers = server.url.replace("127.0.0.1", at), {"Authorization": f"Bearer {key or server.key}"}
+    return requests.post(f"{url}/api/v2/s3/credentials", json={}, headers=headers, timeout=TIMEOUT).json()
+
+
+def connect(server: Node, credential: Any, host: str, style: str, **config: str) -> Any:
     return boto3.client(
         "s3",
         endpoint_url=server.url.replace("127.0.0.1", host),
@@ -104,8 +114,7 @@ def test_browsers_reach_a_bucket_in_the_host_name(server: Node, version: str) ->
 @pytest.mark.parametrize(
     ("host", "remembered"),
     [
-        ("nexus.localhost", None),
-        ("store.public.test", None),
+        ("nexus", None),
         ("nexus.other.test", None),
         ("nexus", "127.0.0.1"),
         ("public.test", "127.0.0.1"),
@@ -119,16 +128,73 @@ def test_a_bucket_in_the_path_is_served(server: Node, host: str, remembered: str
     assert "reports" in [it["Name"] for it in s3.list_buckets()["Buckets"]]
 
 
-@pytest.mark.parametrize(("host", "remembered"), [("localhost", None), ("other.test", "127.0.0.1")])
+@pytest.mark.parametrize(
+    ("host", "remembered"), [("localhost", None), ("public.test", None), ("other.test", "127.0.0.1")]
+)
 def test_an_ambiguous_request_is_refused(server: Node, host: str, remembered: str | None) -> None:
     s3 = client(server, host, "virtual", remembered)
-    for bucket in ["uploads", "with.dots", *(["missing"] if remembered else [])]:
+    for bucket in ["uploads", "with.dots", "missing"]:
         with refused("InvalidRequest"):
             s3.put_object(Bucket=bucket, Key="reports/q1.csv", Body=b"lost")
         with refused("InvalidRequest"):
             s3.delete_object(Bucket=bucket, Key="reports/q1.csv")
     with refused("InvalidRequest"):
         keys(s3, "missing")
+
+
+def check_buckets_are_in_the_host_name(server: Node, credential: Any, host: str) -> None:
+    s3 = connect(server, credential, host, "virtual")
+    with refused("NoSuchBucket"):
+        s3.put_object(Bucket="missing", Key="reports/q1.csv", Body=b"lost")
+    assert read(s3, "reports", "q1.csv") == b"the report"
+
+
+@pytest.mark.parametrize("host", ["nexus.other.test", "localhost", "nexus.localhost", "public.test"])
+def test_a_credential_knows_the_name_at_which_it_was_created(server: Node, host: str) -> None:
+    credential = without_host(server, at=host)
+    check_buckets_are_in_the_host_name(server, credential, host)
+    for name in [host, "unrelated.example"]:
+        assert read(connect(server, credential, name, "path"), "reports", "q1.csv") == b"the report"
+
+
+def test_a_credential_keeps_the_names_under_which_it_was_used(server: Node) -> None:
+    credential, hosts = without_host(server), ["nexus.other.test", "unrelated.example", "nexus"]
+    for host in hosts:
+        connect(server, credential, host, "path").put_object(Bucket="written", Key=host, Body=host)
+        assert server.rest("GET", f"files/written/{host}").text == host
+        check_buckets_are_in_the_host_name(server, credential, host)
+    server.kill()
+    server.start()
+    for host in hosts:
+        check_buckets_are_in_the_host_name(server, credential, host)
+        assert read(connect(server, credential, host, "path"), "written", host) == host.encode()
+
+
+def test_a_key_that_only_reads_takes_a_name(server: Node) -> None:
+    credential = without_host(server, server.nexus("delegate", "agent:reader", "read", "/", "--for", "2h"))
+    assert read(connect(server, credential, "other.test", "path"), "reports", "q1.csv") == b"the report"
+    assert read(connect(server, credential, "other.test", "virtual"), "reports", "q1.csv") == b"the report"
+
+
+def test_a_refused_request_adds_no_name(server: Node) -> None:
+    credential = without_host(server)
+    mistyped = credential | {"secret_access_key": "mistyped"}
+    with refused("SignatureDoesNotMatch"):
+        read(connect(server, mistyped, "other.test", "path"), "reports", "q1.csv")
+    # Each of these would be served if an earlier request had added its name.
+    for _ in range(2):
+        with refused("InvalidRequest"):
+            connect(server, credential, "other.test", "virtual").delete_object(Bucket="uploads", Key="reports/q1.csv")
+
+
+def test_a_credential_has_at_most_16_names(server: Node) -> None:
+    credential = without_host(server, at="name0.test")
+
+    def get(host: str) -> Any:
+        target = "/reports/q1.csv"
+        return code(server.send("GET", target, server.signed(credential, "GET", target, {"Host": host})))
+
+    assert [get(f"name{it}.test") for it in [*range(17), 15]] == [200] * 16 + ["InvalidRequest", 200]
 
 
 def test_a_credential_takes_only_a_host(server: Node) -> None:

@@ -1,8 +1,8 @@
 //! Handlers for the operations on API keys and delegations.
 
 use nexus_api::{
-    CreateKey, CreateS3Credential, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations,
-    ListKeys, NewKey, PrincipalKind, RevokeKey, UpdateKey, Whoami, convert,
+    AddS3Host, CreateKey, CreateS3Credential, Delegate, GetKey, Identity, KeyPage, LimitKey,
+    ListDelegations, ListKeys, NewKey, PrincipalKind, RevokeKey, UpdateKey, Whoami, convert,
 };
 use nexus_dispatch::requests::ChangeKey;
 use nexus_kernel::Error;
@@ -90,6 +90,10 @@ fn delegations(table: &mut Table) {
         people
             .create_s3_credential(call.context(), request, vault)
             .await
+    });
+    table.serve_message(|call, request: AddS3Host| async move {
+        let people = call.services()?.people()?;
+        people.add_s3_host(call.context(), request).await
     });
     table.serve(|call, _: ListDelegations| async move {
         let keys = call.keys()?.delegations(&call.context().principal);

@@ -358,8 +358,7 @@ impl Session {
                     Box::pin(self.check_holds_no_run_fork(from)).await?;
                 }
                 let files = self.without_idempotency();
-                Box::pin(files.read_into_zone(from)).await?;
-                let listed = Box::pin(files.list_removals(from)).await?;
+                let listed = Box::pin(files.read_for_move(from)).await?;
                 let copy = Step::Copy {
                     from: from.to_owned(),
                     to: to.to_owned(),

@@ -30,6 +30,7 @@ use crate::path;
 use crate::session::Session;
 use crate::steps::{Step, not_a_directory};
 use crate::types::{At, Changed, FileKind, MkdirOptions, RemoveOptions};
+use crate::view::View;
 use crate::zone::Zone;
 
 mod directories;
@@ -66,6 +67,21 @@ pub(crate) struct Removal {
     ino: u64,
     /// The etag of a file when it was listed.
     etag: Option<Etag>,
+}
+
+impl Removal {
+    fn top(path: &str, ino: u64) -> Self {
+        let (path, etag) = (path.to_owned(), None);
+        Self { path, ino, etag }
+    }
+
+    async fn of(view: View<'_>, path: String, ino: u64) -> Result<Self> {
+        let etag = match view.inode(ino).await? {
+            Some(inode) if !inode.record.is_dir() => inode.record.content_etag()?,
+            _ => None,
+        };
+        Ok(Self { path, ino, etag })
+    }
 }
 
 #[compile_once]
@@ -236,15 +252,39 @@ impl Session {
     /// elsewhere in the tree must not depend on later changes in that store. Directories are listed
     /// afresh, so that the copy is complete.
     pub(crate) async fn read_into_zone(&self, path: &str) -> Result<()> {
+        self.read_tree(path, false).await.map(drop)
+    }
+
+    /// Works like [`read_into_zone`](Self::read_into_zone), and returns the entries that the move must
+    /// remove once it has copied them.
+    pub(crate) async fn read_for_move(&self, path: &str) -> Result<Vec<Removal>> {
+        let below = self.read_tree(path, true).await?;
+        let view = self.view(At::Latest).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Delete, path, false)
+            .await?;
+        let mut removals = vec![Removal::top(path, found.ino)];
+        if self.store_directory(found.ino).is_some() {
+            removals.extend(below);
+        }
+        Ok(removals)
+    }
+
+    /// Reads a tree into the zone. With `lists`, it returns the entries below `path`.
+    async fn read_tree(&self, path: &str, lists: bool) -> Result<Vec<Removal>> {
+        let mut below = Vec::new();
         let Some(stores) = self.zone.attached.get().filter(|stores| stores.has_any()) else {
-            return Ok(());
+            return Ok(below);
         };
         let view = self.view(At::Latest).await?;
         let found = self
             .resolve_permitted(&view, Action::Read, path, false)
             .await?;
         if found.place.kind() != Some(FileKind::Directory) {
-            return stores.read_into_zone(found.ino, &found.inode.record).await;
+            stores
+                .read_into_zone(found.ino, &found.inode.record)
+                .await?;
+            return Ok(below);
         }
         Box::pin(stores.invalidate_below(found.ino)).await?;
         let mut walk = Walk::begin(self, view, &found.place, true).await?;
@@ -252,8 +292,12 @@ impl Session {
             if let Some(inode) = view.inode(entry.ino.0).await? {
                 stores.read_into_zone(entry.ino.0, &inode.record).await?;
             }
+            if lists {
+                // Reading a file into the zone changes its etag, so this looks at the inode again.
+                below.push(Removal::of(view, entry.path, entry.ino.0).await?);
+            }
         }
-        Ok(())
+        Ok(below)
     }
 
     /// Checks that a path may be moved by copying and deleting it, which changes its inode numbers.
@@ -301,30 +345,18 @@ impl Session {
     }
 
     /// Lists a path and, if it is a directory of an attached store, everything below it.
-    pub(crate) async fn list_removals(&self, path: &str) -> Result<Vec<Removal>> {
+    async fn list_removals(&self, path: &str) -> Result<Vec<Removal>> {
         let view = self.view(At::Latest).await?;
         let found = self
             .resolve_permitted(&view, Action::Delete, path, false)
             .await?;
-        let mut removals = vec![Removal {
-            path: path.to_owned(),
-            ino: found.ino,
-            etag: None,
-        }];
+        let mut removals = vec![Removal::top(path, found.ino)];
         if self.store_directory(found.ino).is_none() {
             return Ok(removals);
         }
         let mut walk = Walk::begin(self, view, &found.place, true).await?;
         while let Some(entry) = walk.next(PAGE).await? {
-            let etag = match view.inode(entry.ino.0).await? {
-                Some(inode) if !inode.record.is_dir() => inode.record.content_etag()?,
-                _ => None,
-            };
-            removals.push(Removal {
-                ino: entry.ino.0,
-                path: entry.path,
-                etag,
-            });
+            removals.push(Removal::of(view, entry.path, entry.ino.0).await?);
         }
         Ok(removals)
     }

@@ -38,5 +38,6 @@ requests! {
     WatchRelations = WatchRelationsRequest { after, }
     Delegate = DelegateRequest { agent, rights, path, until = until_ns, }
     ListDelegations = ListDelegationsRequest { }
-    CreateS3Credential = CreateS3CredentialRequest { session, expires = expires_ns, host, }
+    CreateS3Credential = CreateS3CredentialRequest { session, expires = expires_ns, host, reached_at, }
+    AddS3Host = AddS3HostRequest { key_id, host, }
 }

@@ -29,6 +29,7 @@ struct State {
     call: Arc<dyn S3Call>,
     address: Address,
     is_form: bool,
+    is_read: bool,
     length: Option<u64>,
     /// Whether `s3s` was given a secret. If it then continues, the signature is correct.
     has_secret: AtomicBool,
@@ -44,6 +45,7 @@ impl Access {
             call,
             address,
             is_form: is_form(head),
+            is_read: head.method.is_safe(),
             length: number(&head.headers, "content-length"),
             has_secret: AtomicBool::default(),
             is_audited: AtomicBool::default(),
@@ -79,12 +81,13 @@ impl Access {
         let admitted = self.0.call.admit(access_key).await;
         self.0.is_audited.store(true, Relaxed);
         let zone = admitted.map_err(|error| self.refuse(error))?;
-        if !matches!(self.0.address, Address::Host(_) | Address::Path) {
-            let unaudited = Buckets {
-                zone: self.0.call.unaudited(zone.context().clone()),
-            };
-            Box::pin(self.0.address.check(&unaudited)).await?;
-        }
+        let State {
+            call,
+            address,
+            is_read,
+            ..
+        } = &*self.0;
+        address.check(&**call, zone.context(), *is_read).await?;
         Ok(zone)
     }
 

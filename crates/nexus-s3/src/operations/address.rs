@@ -1,84 +1,91 @@
 //! Decides whether a request names its bucket in the host name or in the path.
 //!
-//! Both forms look alike, so the decision rests on the node's own names. Which buckets exist can only
-//! cause a refusal, so creating a bucket never sends anyone's requests elsewhere.
+//! Both forms look alike, so the decision rests on the names of the node and of the credential. Which
+//! buckets exist can only cause a refusal, so creating a bucket never sends anyone's requests elsewhere.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use http::header::HOST;
 use http::request::Parts;
 use http::uri::Authority;
 use http::{Extensions, Method, Uri, Version};
+use nexus_api::{AddS3Host, ask};
 use nexus_dispatch::s3_gateway::S3Call;
+use nexus_kernel::Kind;
+use nexus_service_api::Context;
 use s3s::host::{S3Host, VirtualHost};
 use s3s::path::check_bucket_name;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::call::Buckets;
+use super::errors::to_s3;
 
 /// Where a request names its bucket. The request carries this as an extension.
 #[derive(Clone)]
 pub(crate) enum Address {
     Host(String),
     Path,
-    /// In the path, unless the host name begins with one of these buckets. A credential without a host
-    /// works under any name.
-    Doubtful(Vec<String>),
-    /// Perhaps in a host name that cannot be split, because the node does not know how it ends.
-    Unknown,
+    /// In the path, unless one of these buckets exists, with which the host name begins. The name is new
+    /// to a credential that was created without a host, and is added to it.
+    Doubtful(Vec<String>, AddS3Host),
+    /// In the path, or it is one of these, with which the host name begins. The request is refused.
+    Unknown(Vec<String>),
 }
 
 impl Address {
     pub(crate) fn of(head: &Parts, call: &dyn S3Call, is_form: bool) -> Self {
-        let Some(host) = host_of(head) else {
+        let Some(host) = host_of(head).filter(|it| !is_ip_address(it)) else {
             return Self::Path;
         };
+        let credential = call.credential_hosts();
+        let is_fixed = credential.as_ref().is_some_and(|it| it.is_fixed);
+        let remembered = credential.iter().flat_map(|it| &it.hosts);
+        let remembered = Vec::from_iter(remembered.filter_map(|it| parse_name(it)));
         let public = call.public_url().and_then(|it| it.parse::<Uri>().ok());
-        let remembered = call.credential_host();
-        let own = [
-            Some("localhost".to_owned()),
-            public.as_ref().and_then(Uri::authority).map(name_of),
-            remembered.as_deref().and_then(parse_name),
-        ];
-        let is_own = |name: &str| own.iter().flatten().any(|it| it == name);
-        if is_own(&host) || host.starts_with('[') || host.parse::<IpAddr>().is_ok() {
+        let public = public.as_ref().and_then(Uri::authority).map(name_of);
+        let is_remembered = |name: &str| remembered.iter().any(|it| it == name);
+        let is_known = |name: &str| {
+            name == "localhost" || public.as_deref() == Some(name) || is_remembered(name)
+        };
+        if is_known(&host) {
             return Self::Path;
         }
         let splits = host
             .match_indices('.')
             .map(|(at, _)| (&host[..at], &host[at + 1..]));
         let splits = Vec::from_iter(splits.filter(|it| check_bucket_name(it.0)));
-        let Some(first) = splits.first() else {
-            return Self::Path;
-        };
-        let below_own = splits.iter().find(|it| is_own(it.1));
+        let below_known = splits.iter().find(|it| is_known(it.1));
         // A form is posted to a bucket, which its policy names too.
-        if head.uri.path() == "/" && (is_form || head.method == Method::OPTIONS) {
-            return Self::Host(below_own.unwrap_or(first).0.to_owned());
+        if head.uri.path() == "/"
+            && (is_form || head.method == Method::OPTIONS)
+            && let Some(split) = below_known.or(splits.first())
+        {
+            return Self::Host(split.0.to_owned());
         }
-        // A credential without a host may be in use at a name such as `nexus.localhost`.
-        match below_own.filter(|_| remembered.is_some()) {
-            _ if is_form => Self::Path,
-            Some(split) => Self::Host(split.0.to_owned()),
-            None => match Self::at_other_name(&head.uri, splits.iter().map(|it| it.0)) {
-                // A request for a missing bucket in the host name looks like one for a path.
-                Self::Doubtful(_) if remembered.is_some() => Self::Unknown,
-                address => address,
-            },
+        // A credential without a host may have path-style clients at a name such as `nexus.localhost`, so
+        // the node's names do not prove anything for it.
+        if let Some(split) = below_known.filter(|it| is_fixed || is_remembered(it.1)) {
+            return Self::Host(split.0.to_owned());
         }
-    }
-
-    fn at_other_name<'a>(uri: &Uri, buckets: impl Iterator<Item = &'a str>) -> Self {
-        for (name, value) in form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
-            match &*name {
-                // A signature of version 2 covers the bucket, so it fails if this is wrong.
-                "Signature" => return Self::Path,
-                "list-type" if uri.path() == "/" => return Self::Unknown,
-                "x-id" if value.ends_with("Object") && !has_key(uri) => return Self::Unknown,
-                _ => {}
-            }
+        // A signature of version 2 covers the bucket, like a form's policy, so it fails if this is wrong.
+        if is_form || parameters(&head.uri).any(|(name, _)| name == "Signature") {
+            return Self::Path;
         }
-        Self::Doubtful(buckets.map(str::to_owned).collect())
+        let buckets = Vec::from_iter(splits.iter().map(|it| it.0.to_owned()));
+        let may_be_endpoint =
+            buckets.is_empty() || below_known.is_none() && !lacks_bucket(&head.uri);
+        match credential.filter(|_| !is_fixed && may_be_endpoint) {
+            Some(it) => Self::Doubtful(
+                buckets,
+                ask!(AddS3Host {
+                    key_id: it.key_id,
+                    host
+                }),
+            ),
+            None if buckets.is_empty() => Self::Path,
+            None => Self::Unknown(buckets),
+        }
     }
 
     /// Returns the bucket of a request, if that is in the host name.
@@ -102,28 +109,58 @@ impl Address {
         let mut all = vec![uri.path().split('/').nth(1).unwrap_or_default()];
         match self {
             Self::Host(bucket) => return vec![bucket.as_str()],
-            Self::Doubtful(others) => all.extend(others.iter().map(String::as_str)),
-            Self::Path | Self::Unknown => {}
+            Self::Doubtful(others, _) | Self::Unknown(others) => {
+                all.extend(others.iter().map(String::as_str));
+            }
+            Self::Path => {}
         }
         all
     }
 
-    /// Refuses a request that may be meant for another bucket than the one in its path.
-    pub(crate) async fn check(&self, buckets: &Buckets) -> S3Result {
-        let names = match self {
-            Self::Host(_) | Self::Path => return Ok(()),
-            Self::Unknown => return Err(ambiguous()),
-            Self::Doubtful(names) => names,
-        };
-        let absent = [S3ErrorCode::NoSuchBucket, S3ErrorCode::AccessDenied];
-        for name in names {
-            match buckets.stat(name).await {
-                Ok(_) => return Err(ambiguous()),
-                Err(error) if absent.contains(error.code()) => {}
-                Err(error) => return Err(error),
+    /// Refuses a request that may be meant for another bucket than the one in its path. Call it only
+    /// after the signature has been verified, because it may add a name to the credential.
+    pub(crate) async fn check(&self, call: &dyn S3Call, who: &Context, is_read: bool) -> S3Result {
+        match self {
+            Self::Host(_) | Self::Path => Ok(()),
+            Self::Unknown(_) => Err(ambiguous()),
+            Self::Doubtful(buckets, request) => {
+                Box::pin(check_absent(call, who, buckets)).await?;
+                Box::pin(remember(call, who, request.clone(), is_read)).await
             }
         }
-        Ok(())
+    }
+}
+
+async fn check_absent(call: &dyn S3Call, who: &Context, names: &[String]) -> S3Result {
+    let zone = call.unaudited(who.clone());
+    let buckets = Buckets { zone };
+    let absent = [S3ErrorCode::NoSuchBucket, S3ErrorCode::AccessDenied];
+    for name in names {
+        match buckets.stat(name).await {
+            Ok(_) => return Err(ambiguous()),
+            Err(error) if absent.contains(error.code()) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// Adds a name to a credential. A read continues if the zone cannot store the name at present.
+async fn remember(call: &dyn S3Call, who: &Context, request: AddS3Host, is_read: bool) -> S3Result {
+    // The request's fences must not apply, because they could take this change to another site.
+    let zone = call.unaudited(Context::new(Arc::clone(&who.principal)));
+    let Err(error) = zone.call(request).await else {
+        return Ok(());
+    };
+    call.report(&error);
+    match error.kind() {
+        Kind::InvalidArgument => Err(s3_error!(InvalidRequest, "{}", error.message())),
+        _ if is_read => Ok(()),
+        _ => Err(to_s3(error.with(
+            "next",
+            "the credential could not store this new host name; try again, or create a credential at \
+             this endpoint",
+        ))),
     }
 }
 
@@ -140,9 +177,25 @@ fn ambiguous() -> S3Error {
     s3_error!(
         InvalidRequest,
         "the node does not know this host name, which may begin with a bucket; create a credential \
-         with `nexus --url ENDPOINT s3 credentials`, using the endpoint of this client, or set the \
-         node's `public_url` to it"
+         with `nexus --url ENDPOINT s3 credentials`, using the endpoint of this client"
     )
+}
+
+/// Returns whether the query names an operation for which the path is too short to hold a bucket.
+fn lacks_bucket(uri: &Uri) -> bool {
+    parameters(uri).any(|(name, value)| match &*name {
+        "list-type" => uri.path() == "/",
+        "x-id" => value.ends_with("Object") && !has_key(uri),
+        _ => false,
+    })
+}
+
+fn parameters(uri: &Uri) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
+}
+
+fn is_ip_address(host: &str) -> bool {
+    host.starts_with('[') || host.parse::<IpAddr>().is_ok()
 }
 
 fn has_key(uri: &Uri) -> bool {

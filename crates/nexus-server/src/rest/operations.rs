@@ -7,11 +7,11 @@ use axum::extract::{Extension, FromRequestParts, RawPathParams, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use bytes::Bytes;
-use http::StatusCode;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, HOST};
 use http::request::Parts;
-use nexus_api::{Asks, REPLICATION_HEADER, Verb};
-use nexus_dispatch::ZoneClient;
+use http::{HeaderValue, StatusCode};
+use nexus_api::{Asks, CreateS3Credential, REPLICATION_HEADER, Verb};
+use nexus_dispatch::{AnyRequest, ZoneClient};
 use nexus_kernel::{Error, Result};
 
 use super::conditions::refuse_conditions;
@@ -61,6 +61,7 @@ impl Route {
         let named = self.named(&mut parts, &shared).await?;
         let extensions = std::mem::take(&mut parts.extensions);
         let lines = accepts(&parts.headers, NDJSON);
+        let host = host_of(&parts);
         let json = match self.served.row.asks {
             Asks::Query => {
                 let given = query::<Vec<(String, String)>>(&parts.uri)?;
@@ -78,7 +79,7 @@ impl Route {
         };
         let mut zone = shared.client_of(&extensions, Some(&json))?;
         let notes = zone.take_notes();
-        let answer = self.answer(&zone, json, lines).await;
+        let answer = self.answer(&zone, json, lines, host).await;
         let header = notes.level().map(|it| [(REPLICATION_HEADER, it.as_str())]);
         let answer = answer.map(|mut response| {
             notes.left_out.write_to(response.headers_mut());
@@ -90,9 +91,20 @@ impl Route {
         })
     }
 
-    async fn answer(&self, zone: &ZoneClient, json: Bytes, lines: bool) -> Result<Response> {
+    async fn answer(
+        &self,
+        zone: &ZoneClient,
+        json: Bytes,
+        lines: bool,
+        host: Option<HeaderValue>,
+    ) -> Result<Response> {
+        let complete = move |request: &mut AnyRequest| {
+            if let Some(create) = request.get_mut::<CreateS3Credential>() {
+                create.reached_at = host.and_then(|it| it.to_str().ok().map(str::to_owned));
+            }
+        };
         match (&self.served.json, &self.served.json_items) {
-            (Some(codec), None) => Ok(answered(codec.call(zone, json).await?)),
+            (Some(codec), None) => Ok(answered(codec.call_with(zone, json, complete).await?)),
             (Some(codec), Some(_)) if !lines => Ok(answered(codec.call(zone, json).await?)),
             (_, Some(codec)) => ndjson(codec.call(zone, json).await?).await,
             (None, None) => Err(Error::unsupported(
@@ -111,6 +123,12 @@ impl Route {
         let pair = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         Ok(named.iter().map(pair).collect())
     }
+}
+
+/// Returns the host that a request was sent to. HTTP/2 has it in the URL.
+fn host_of(parts: &Parts) -> Option<HeaderValue> {
+    let named = parts.headers.get(HOST).cloned();
+    named.or_else(|| HeaderValue::from_str(parts.uri.host()?).ok())
 }
 
 /// Rewords a JSON decoding error for a client that sent URL parameters instead of JSON.

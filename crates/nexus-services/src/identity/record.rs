@@ -22,6 +22,8 @@ pub(super) struct Record {
     pub(super) master: Option<String>,
     /// The host at which the clients of an S3 credential reach the node.
     pub(super) s3_host: Option<String>,
+    /// The hosts at which an S3 credential without `s3_host` was created and has been used.
+    pub(super) s3_seen_at: Vec<String>,
 }
 
 /// The names that mark a delegated key as a browser's login or as a sign-in link. No other delegated
@@ -70,6 +72,8 @@ struct Message {
     master: Option<String>,
     #[prost(string, optional, tag = "26")]
     s3_host: Option<String>,
+    #[prost(string, repeated, tag = "27")]
+    s3_seen_at: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -144,6 +148,7 @@ impl Record {
             is_for_scim: self.is_for_scim,
             master: self.master.clone(),
             s3_host: self.s3_host.clone(),
+            s3_seen_at: self.s3_seen_at.clone(),
             grant: self.grant.as_deref().cloned(),
             hash: Bytes::copy_from_slice(self.hash.as_bytes()),
             name: info.name.clone(),
@@ -212,6 +217,7 @@ impl Record {
             is_for_scim: message.is_for_scim,
             master: message.master,
             s3_host: message.s3_host,
+            s3_seen_at: message.s3_seen_at,
         })
     }
 }

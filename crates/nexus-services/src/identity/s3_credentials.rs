@@ -8,7 +8,10 @@
 use std::sync::Arc;
 
 use hex::FromHex;
-use nexus_api::{CreateS3Credential, HealthProblem, ROOT_ZONE, S3_CREDENTIAL_NAME, S3Credential};
+use nexus_api::{
+    AddS3Host, CreateS3Credential, HealthProblem, ROOT_ZONE, S3_CREDENTIAL_NAME, S3Credential,
+    S3Hosts,
+};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, CreatedKey, KeyInfo, NewKey, Principal};
@@ -28,6 +31,8 @@ const FOR_SESSION: &str = " for session ";
 const SESSION_BYTES_MAX: usize = 128;
 /// The longest name in the DNS, with a port.
 const HOST_BYTES_MAX: usize = 260;
+/// The maximum number of hosts that a credential remembers.
+const HOSTS_MAX: usize = 16;
 /// The maximum number of valid credentials of one holder. The holder's delegated keys share a
 /// separate limit of the same size.
 const CREDENTIALS_MAX: usize = 200;
@@ -96,11 +101,24 @@ impl People {
         lacking_master_key("S3 credentials", &ids, "revoke them, and create new ones")
     }
 
-    /// Returns the host for which the credential with this access key id was created.
+    /// Returns the hosts of the credential with this access key id.
     #[must_use]
-    pub fn s3_host(&self, access_key: &str) -> Option<String> {
+    pub fn s3_hosts(&self, access_key: &str) -> Option<S3Hosts> {
         let table = self.keys.store.table.load();
-        table.get(parse(access_key)?.0)?.record.s3_host.clone()
+        let record = &table.get(parse(access_key)?.0)?.record;
+        let hosts = record.s3_host.iter().chain(&record.s3_seen_at);
+        Some(S3Hosts {
+            key_id: record.info.key_id.clone(),
+            hosts: hosts.cloned().collect(),
+            is_fixed: record.s3_host.is_some(),
+        })
+    }
+
+    /// Adds a host to a credential of the caller's own key. Returns `InvalidArgument` if the
+    /// credential can never take that host.
+    pub async fn add_s3_host(&self, who: &Context, request: AddS3Host) -> Result<()> {
+        let (store, who) = (Arc::clone(&self.keys.store), Arc::clone(&who.principal));
+        run_to_completion(async move { add_host(&store, &who, request).await }).await
     }
 
     /// Looks up an access key id. Returns `Unauthenticated` unless its credential is valid.
@@ -169,12 +187,45 @@ async fn create(
         prefix: who.prefix.clone(),
         expires: who.expires.into_iter().chain(request.expires).min(),
     };
+    let first = request
+        .reached_at
+        .filter(|it| request.host.is_none() && check_host(it).is_ok());
     let adjust = |record: &mut Record| {
         record.set_parent(who.key_id.clone());
         record.master = Some(master);
         record.s3_host = request.host;
+        record.s3_seen_at.extend(first);
     };
     store.make_with(&changing, new, adjust).await
+}
+
+async fn add_host(store: &KeyStore, who: &Principal, request: AddS3Host) -> Result<()> {
+    check_host(&request.host)?;
+    // The node makes this change, so it is not part of anybody's work.
+    let system = Context::system();
+    let changing = store.changing(&system).await?;
+    let is_own = |key: &Arc<Stored>| {
+        let record = &key.record;
+        record.is_for_s3() && record.s3_host.is_none() && record.info.delegated_by == who.key_id
+    };
+    let stored = store.find(&request.key_id).ok().filter(is_own).ok_or_else(|| {
+        Error::invalid(
+            "your key has no such S3 credential without a host; create one with `nexus s3 credentials`",
+        )
+    })?;
+    let mut record = stored.record.clone();
+    if record.s3_seen_at.contains(&request.host) {
+        return Ok(());
+    }
+    if record.s3_seen_at.len() >= HOSTS_MAX {
+        return Err(Error::invalid(
+            "the S3 credential has been used under too many host names; create another with `nexus \
+             --url ENDPOINT s3 credentials`, using the endpoint of this client",
+        )
+        .with("most", HOSTS_MAX));
+    }
+    record.s3_seen_at.push(request.host);
+    store.change(&changing, &stored, record).await.map(drop)
 }
 
 /// Checks that the caller has a key in this zone, and room for another credential.

@@ -312,6 +312,7 @@ impl KeyStore {
             is_for_scim: false,
             master: None,
             s3_host: None,
+            s3_seen_at: Vec::new(),
         };
         adjust(&mut record);
         let info = record.info.clone();
@@ -433,10 +434,11 @@ impl KeyStore {
         let old = self.table.load_full();
         let mut table = Table::clone(&old);
         if let (Some(before), Some(after)) = (old.get(key_id), &stored)
-            && after.record.grant.is_some()
+            && (after.record.grant.is_some() || after.record.is_for_s3())
             && after.record.info == before.record.info
         {
-            // Only the tokens of an OAuth grant have changed, so its requests continue.
+            // Only the tokens of an OAuth grant or the hosts of an S3 credential have changed, so its
+            // requests continue.
             let mut after = Stored::new(after.record.clone(), after.revision);
             after.revocation = before.revocation.clone();
             table.insert(key_id.to_owned(), Arc::new(after));

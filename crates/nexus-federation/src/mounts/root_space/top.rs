@@ -82,6 +82,7 @@ fn is_about_the_caller(request: &AnyRequest) -> bool {
         Whoami,
         Heartbeat,
         nexus_api::CreateS3Credential,
+        nexus_api::AddS3Host,
         GetRevision,
         MergeTexts,
         Sync,
