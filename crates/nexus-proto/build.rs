@@ -69,6 +69,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     )?;
     tonic_prost_build::configure()
         .bytes(".")
+        .codec_path("crate::codec::Presized")
         .compile_fds(descriptors)?;
     let generated = Path::new(&out).join("nexus.v1.rs");
     let code = std::fs::read_to_string(&generated)?;

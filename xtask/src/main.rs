@@ -200,6 +200,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Check that several mounts see each other's changes, while one is paused or killed.
+    #[command(disable_help_flag = true)]
+    Mounts {
+        /// Options such as `--minutes 10`; `--help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Upgrade a cluster or a site of an earlier release, and check that it keeps working.
     #[command(disable_help_flag = true)]
     Upgrade {
@@ -239,6 +246,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Balance { arguments } => nemesis::run(cargo, "balance", &arguments),
+        Command::Mounts { arguments } => nemesis::run(cargo, "mounts", &arguments),
         Command::Apart { arguments } => nemesis::run(cargo, "apart", &arguments),
         Command::Upgrade { arguments } => nemesis::run(cargo, "upgrade", &arguments),
         Command::Console(task) => console::perform(options, &task),

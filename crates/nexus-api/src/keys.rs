@@ -349,7 +349,7 @@ pub struct CreateS3Credential {
     #[serde(default)]
     pub expires: Option<Timestamp>,
     /// The host in the endpoint of the S3 clients, such as `nexus.example.org`. Without it, the
-    /// credential remembers the host names at which it is created and used.
+    /// credential remembers the host names at which it is created or lists a bucket.
     pub host: Option<String>,
     /// The host that this request was sent to, which the node fills in.
     #[doc(hidden)]

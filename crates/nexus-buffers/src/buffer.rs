@@ -1,6 +1,11 @@
 //! [`Buffer`], which is filled once and then shared as `Bytes`.
 
+use std::fs::File;
+use std::io;
+
 use bytes::Bytes;
+use rustix::buffer::spare_capacity;
+use rustix::io::pread;
 
 use crate::arena::Block;
 
@@ -13,7 +18,7 @@ pub struct Buffer {
 }
 
 enum Memory {
-    /// The vector is at least as long as the filled part.
+    /// The vector has the capacity of the buffer, and is at least as long as the filled part.
     Heap(Vec<u8>),
     Block(Block),
 }
@@ -64,6 +69,24 @@ impl Buffer {
             Memory::Block(_) => self.unfilled()[..bytes.len()].copy_from_slice(bytes),
         }
         self.advance(bytes.len());
+    }
+
+    /// Appends what one read from byte `at` of a file returns, without clearing the memory first.
+    /// Returns the number of bytes.
+    ///
+    /// # Errors
+    ///
+    /// If the read fails or is interrupted.
+    pub fn extend_from_file(&mut self, file: &File, at: u64) -> io::Result<usize> {
+        let read = match &mut self.memory {
+            Memory::Heap(heap) => {
+                heap.truncate(self.filled);
+                pread(file, spare_capacity(heap), at)?
+            }
+            Memory::Block(_) => pread(file, self.unfilled(), at)?,
+        };
+        self.advance(read);
+        Ok(read)
     }
 
     /// Returns the rest of the capacity, to read into. It may hold bytes of earlier buffers, so

@@ -132,3 +132,19 @@ fn memory_is_accepted_only_with_the_secret() {
         .extend_from_slice(b"x");
     assert_eq!([other, own].map(|it| it.read(0, 1).unwrap()), ["\0", "x"]);
 }
+
+#[test]
+fn a_buffer_takes_as_much_of_a_file_as_fits() {
+    let file = rustix::fs::memfd_create("test", rustix::fs::MemfdFlags::CLOEXEC).unwrap();
+    rustix::io::write(&file, b"0123456789").unwrap();
+    let file = std::fs::File::from(file);
+    for driver in drivers() {
+        let mut buffer = driver.allocate(7);
+        buffer.extend_from_slice(b"ab");
+        assert_eq!(buffer.extend_from_file(&file, 8).unwrap(), 2);
+        buffer.unfilled().fill(b'x');
+        assert_eq!(buffer.extend_from_file(&file, 10).unwrap(), 0);
+        assert_eq!(buffer.extend_from_file(&file, 1).unwrap(), 3);
+        assert_eq!(buffer.freeze(), "ab89123");
+    }
+}

@@ -59,6 +59,13 @@ impl Command {
     pub fn enters_run(&self) -> bool {
         matches!(self, Self::Run(run) if run.enters())
     }
+
+    /// Returns whether the command is `nexus mount`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_mount(&self) -> bool {
+        matches!(self, Self::Mount(_))
+    }
 }
 
 commands! {

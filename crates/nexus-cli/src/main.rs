@@ -27,9 +27,13 @@ fn main() -> ExitCode {
     {
         return exit;
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if cli.command.is_mount() {
+        // Each call passes through several short tasks of one connection. More workers would wake
+        // each other at every step, and send a call's headers and its body in separate packets.
+        builder.worker_threads(1);
+    }
+    let runtime = builder.enable_all().build();
     let runtime = runtime.expect("a runtime needs no more than threads and a file descriptor");
     let output = Output::new(
         Box::new(stdout()),

@@ -16,13 +16,16 @@ use nexus_proto::v1::inodes_client::InodesClient;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::io::DuplexStream;
 use tokio::time::Instant;
+use tonic::body::Body;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Endpoint;
 use tonic::{Request, Status};
+use tower::util::MapRequest;
 
+use crate::coalescing::ending_with_message;
 use crate::dialing;
 use crate::retrying::RetryState;
 use crate::routing::Transport;
@@ -146,10 +149,7 @@ impl Client {
         let transport = match trust {
             _ if url.starts_with(dialing::TLS) => dialing::connect(url, trust).await?,
             Trust::System if url.contains(',') => dialing::connect(url, trust).await?,
-            Trust::System => {
-                let channel = endpoint(url)?.connect().await;
-                Transport::single(channel.map_err(|error| unreachable(url, error))?)
-            }
+            Trust::System => dialing::connect_plain(url).await?,
             Trust::Pinned(_) | Trust::PinnedOrSystem(_) => {
                 let message = "a certificate fingerprint was given, but the URL does not use TLS; use \
                      https://, or omit the fingerprint";
@@ -336,21 +336,26 @@ impl Client {
         self
     }
 
-    /// Returns a gRPC client for messages that are already encoded.
-    pub(crate) fn encoded(&self) -> Grpc<Authenticated> {
-        let service = InterceptedService::new(self.transport.clone(), self.credentials.clone());
+    fn one_message_each(&self, transport: Transport) -> OneMessageEach {
+        let transport = MapRequest::new(transport, ending_with_message as Rewrite);
+        InterceptedService::new(transport, self.credentials.clone())
+    }
+
+    /// Returns a gRPC client for calls that send one message, which is already encoded.
+    pub(crate) fn encoded(&self) -> Grpc<OneMessageEach> {
+        let service = self.one_message_each(self.transport.clone());
         Grpc::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    pub(crate) fn wire_inodes(&self) -> InodesClient<Authenticated> {
-        InodesClient::with_interceptor(self.transport.clone(), self.credentials.clone())
+    pub(crate) fn wire_inodes(&self) -> InodesClient<OneMessageEach> {
+        InodesClient::new(self.one_message_each(self.transport.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     /// Returns a gRPC client for calls that name shared memory. A region belongs to one node, so
     /// they all take the path on which it was requested.
-    pub(crate) fn wire_shared_memory(&self) -> InodesClient<Authenticated> {
-        InodesClient::with_interceptor(self.transport.unrouted(), self.credentials.clone())
+    pub(crate) fn wire_shared_memory(&self) -> InodesClient<OneMessageEach> {
+        InodesClient::new(self.one_message_each(self.transport.unrouted()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
@@ -362,6 +367,11 @@ impl Client {
 
 /// A channel that adds the caller's credentials to every call.
 pub(crate) type Authenticated = InterceptedService<Transport, Credentials>;
+
+/// Like [`Authenticated`], for calls that send exactly one message.
+pub(crate) type OneMessageEach = InterceptedService<MapRequest<Transport, Rewrite>, Credentials>;
+
+type Rewrite = fn(http::Request<Body>) -> http::Request<Body>;
 
 /// The characters that are percent-encoded in a header value, including the percent sign itself.
 const NOT_IN_A_HEADER: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
@@ -429,7 +439,6 @@ pub(crate) fn endpoint(url: &str) -> Result<Endpoint> {
     let endpoint = endpoint.ok_or_else(|| invalid_url(url))?;
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
         .max_frame_size(FRAME_BYTES_MAX)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use http::Uri;
+use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
@@ -15,7 +16,9 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
+use tower::util::MapResponse;
 
+use crate::coalescing::Coalescing;
 use crate::connection::{CONNECT_TIMEOUT, endpoint, invalid_url, unreachable};
 use crate::routing::Transport;
 use crate::trust::{RejectedCertificate, Trust};
@@ -69,7 +72,7 @@ pub(crate) async fn connect(url: &str, trust: Trust) -> Result<Transport> {
     let shared = Arc::clone(&dialer);
     let connector = tower::service_fn(move |_: Uri| {
         let dialer = Arc::clone(&shared);
-        async move { dialer.dial().await.map(TokioIo::new) }
+        async move { dialer.dial().await.map(Coalescing::io) }
     });
     loop {
         let channel = Box::pin(endpoint.connect_with_connector(connector.clone())).await;
@@ -80,6 +83,23 @@ pub(crate) async fn connect(url: &str, trust: Trust) -> Result<Transport> {
             channel => return Ok(Transport::routed(channel?, dialer)),
         }
     }
+}
+
+/// Opens a channel to a single node without TLS.
+pub(crate) async fn connect_plain(url: &str) -> Result<Transport> {
+    let mut http = HttpConnector::new();
+    http.set_nodelay(true);
+    http.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    let connector = MapResponse::new(http, coalescing);
+    // The connector's own timeout must come first, because only its error says that nothing was sent.
+    let endpoint = endpoint(url)?.connect_timeout(4 * CONNECT_TIMEOUT);
+    let channel = Box::pin(endpoint.connect_with_connector(connector)).await;
+    let channel = channel.map_err(|error| unreachable(url, error))?;
+    Ok(Transport::single(channel))
+}
+
+fn coalescing(stream: TokioIo<TcpStream>) -> TokioIo<Coalescing<TcpStream>> {
+    Coalescing::io(stream.into_inner())
 }
 
 trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -153,7 +173,7 @@ impl Dialer {
                 true => dialer.nodes.len(),
                 false => 1,
             };
-            async move { dialer.dial_from(&next, count).await.map(TokioIo::new) }
+            async move { dialer.dial_from(&next, count).await.map(Coalescing::io) }
         });
         Ok(self.endpoint(index)?.connect_with_connector_lazy(connector))
     }

@@ -11,14 +11,14 @@ use nexus_proto::v1::{self, write_piece::What};
 use nexus_proto::{Field, Wire};
 
 use crate::call::received;
-use crate::connection::{Authenticated, Client};
+use crate::connection::{Client, OneMessageEach};
 use crate::error::{check_decoded, from_status, from_status_of_change, malformed_response};
 
 mod types;
 
 pub use nexus_api::{FileLock, FileLockKind, InodeAttributes, KeyPresence};
 pub use types::{
-    DirectoryEntry, Finish, LeasedDirectory, NewInode, Opened, Piece, Recall, Written,
+    DirectoryEntry, Finish, LeasedDirectory, NewInode, Opened, Piece, Recall, WriteExtras, Written,
 };
 
 /// The maximum number of bytes that one [`Inodes::read`] returns.
@@ -65,6 +65,7 @@ macro_rules! change {
 }
 
 // Declared after the macros, which they use.
+mod combined;
 mod holes;
 mod leases;
 mod subtrees;
@@ -82,8 +83,22 @@ impl Client {
 
 #[compile_once]
 impl Inodes {
-    fn wire(&self) -> InodesClient<Authenticated> {
+    fn wire(&self) -> InodesClient<OneMessageEach> {
         self.client.wire_inodes()
+    }
+
+    fn make_request(&self, parent: u64, name: &str, new: &NewInode) -> v1::MakeRequest {
+        v1::MakeRequest {
+            parent,
+            name: name.to_owned(),
+            kind: new.wire_kind(),
+            mode: new.mode,
+            uid: new.uid,
+            gid: new.gid,
+            target: new.target.clone(),
+            durability: self.durability,
+            ..v1::MakeRequest::default()
+        }
     }
 
     /// Looks up a name in a directory, and returns its attributes.
@@ -138,15 +153,8 @@ impl Inodes {
     /// Returns `AlreadyExists` if the name is taken, and the errors of [`lookup`](Self::lookup).
     pub async fn make(&self, parent: u64, name: &str, new: NewInode, open: bool) -> Result<Opened> {
         let request = v1::MakeRequest {
-            parent,
-            name: name.to_owned(),
-            kind: new.wire_kind(),
-            mode: new.mode,
-            uid: new.uid,
-            gid: new.gid,
-            target: new.target,
             open,
-            durability: self.durability,
+            ..self.make_request(parent, name, &new)
         };
         let made = change!(self.make, request);
         opened(made.map_err(|error| types::explain(error, name, new.mode))?)
@@ -159,13 +167,9 @@ impl Inodes {
     /// Returns `NotEmpty` if the directory has entries, `WrongType` if the entry does not match
     /// `directory`, and the errors of [`lookup`](Self::lookup).
     pub async fn remove(&self, parent: u64, name: &str, directory: bool) -> Result<()> {
-        let request = v1::RemoveNameRequest {
-            parent,
-            name: name.to_owned(),
-            directory,
-            durability: self.durability,
-        };
-        change!(self.remove, request).map(drop)
+        self.remove_and_get_parent(parent, name, directory)
+            .await
+            .map(drop)
     }
 
     /// Renames a directory entry.
@@ -174,15 +178,9 @@ impl Inodes {
     ///
     /// Returns the errors of [`Client::rename`] and of [`lookup`](Self::lookup).
     pub async fn rename(&self, from: (u64, &str), to: (u64, &str), replace: Replace) -> Result<()> {
-        let request = v1::RenameNameRequest {
-            from_parent: from.0,
-            from_name: from.1.to_owned(),
-            to_parent: to.0,
-            to_name: to.1.to_owned(),
-            replace: replace.give(),
-            durability: self.durability,
-        };
-        change!(self.rename, request).map(drop)
+        self.rename_and_get_attributes(from, to, replace)
+            .await
+            .map(drop)
     }
 
     /// Creates a hard link to a file or symbolic link.
@@ -432,17 +430,12 @@ impl Inodes {
         finish: Finish,
         written: Option<Timestamp>,
     ) -> Result<(Written, Stat)> {
-        let write = Some(write_request(handle, sequence, pieces, finish));
-        let request = v1::WriteAndGetAttributesRequest {
-            locker,
-            write,
-            written_ns: written.map(|time| time.0),
+        let extras = WriteExtras {
+            written,
+            attributes: None,
         };
-        let answer = change!(self.write_and_get_attributes, request)?;
-        let both = answer.written.zip(answer.stat);
-        let (v1::WriteHandleResponse { ends, version }, stat) =
-            both.ok_or_else(|| malformed_response("the written file has no attributes"))?;
-        Ok((Written { ends, version }, received(stat)?))
+        self.write_and_set_attributes(locker, handle, sequence, pieces, finish, extras)
+            .await
     }
 
     /// Closes open files. The caller must flush them first.

@@ -37,6 +37,7 @@ mod archive;
 mod buckets;
 mod call;
 mod changes;
+mod coalescing;
 mod compare;
 mod conflicts;
 mod connection;
@@ -74,7 +75,8 @@ pub use error::error_from_detail;
 pub use federation::Federation;
 pub use inodes::{
     DIRECTORY_PAGE_MAX, DirectoryEntry, FileLock, FileLockKind, Finish, InodeAttributes, Inodes,
-    KeyPresence, LeasedDirectory, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Recall, Written,
+    KeyPresence, LeasedDirectory, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Recall, WriteExtras,
+    Written,
 };
 pub use nexus_api::page::Page;
 pub use nexus_api::{

@@ -76,8 +76,8 @@ impl Reader {
         .boxed()
     }
 
-    /// Reads the next `length` bytes, or fewer at the end of the range. Bytes in the page cache are
-    /// read without using the blocking thread pool.
+    /// Reads the next `length` bytes, or fewer at the end of the range. A small range in the page
+    /// cache is read without using the blocking thread pool.
     async fn next(&mut self, length: u64) -> Result<Bytes, Failure> {
         let at = self.at;
         let length = usize::try_from(length.min(self.end - at)).expect("a piece fits in memory");

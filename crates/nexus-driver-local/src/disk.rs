@@ -82,8 +82,8 @@ pub(crate) trait DiskFile: Debug + Send + Sync + 'static {
     /// Reads `length` bytes from byte `at`, or fewer at the end of the file.
     fn read_at(&self, at: u64, length: usize) -> io::Result<Bytes>;
 
-    /// Reads like `read_at`, but returns `None` if the read would wait for the disk or be
-    /// incomplete.
+    /// Reads like `read_at`, but returns `None` if the read would wait for the disk, take
+    /// long or be incomplete.
     fn read_at_once(&self, at: u64, length: usize) -> Option<Bytes>;
 
     /// Allocates disk space for the first `length` bytes.
@@ -97,6 +97,9 @@ pub(crate) trait DiskFile: Debug + Send + Sync + 'static {
     /// Starts to write the file's contents to the disk, so that a later flush has less to wait for.
     /// That flush reports any error.
     fn begin_write_back(&self) {}
+
+    /// Frees the cached pages of a file that has been flushed.
+    fn evict(&self) {}
 
     /// Makes the file's contents and length durable.
     fn sync(&self) -> io::Result<()>;

@@ -227,6 +227,8 @@ impl LocalObjectStore {
         let config = &self.core.config;
         if !durable && (blobs > config.relaxed_blobs_max || bytes > config.relaxed_bytes_max) {
             self.flush().await?;
+        } else if !durable {
+            self.core.flush_early(size, self.clock.now());
         }
         Ok(outcome)
     }
@@ -371,6 +373,7 @@ impl ObjectStore for LocalObjectStore {
 impl Drop for LocalObjectStore {
     /// Shuts down cleanly: applies the queued changes and checkpoints the write-ahead log.
     fn drop(&mut self) {
+        self.core.flusher.join();
         self.queue.close();
         self.queue.worker.join();
         self.core.backlog.close();

@@ -31,6 +31,8 @@ pub(crate) const CONFIRM_WITHIN: Duration = Duration::from_millis(500);
 /// or until it has this size.
 pub(crate) const GATHER_FOR: Duration = Duration::from_millis(10);
 pub(crate) const GATHER_BYTES: usize = 128 << 10;
+/// With at least this many callers, it may go on collecting after that batch is committed.
+pub(crate) const BUSY_CALLERS: usize = 8;
 /// How long a put that must reach all members waits for the slowest one.
 pub(crate) const ON_ALL_WITHIN: Duration = Duration::from_secs(10);
 /// A member whose in-memory log exceeds this size accepts no more entries until its state machine

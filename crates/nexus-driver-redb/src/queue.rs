@@ -13,10 +13,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use crate::config::RedbConfig;
 use crate::error;
 
+#[cfg(test)]
+mod tests;
+
 /// The number of bytes that one permit of [`Queue::room`] represents.
 const PERMIT_BYTES: usize = 4096;
 /// The longest time that a request waits for others to share its flush.
 const GATHER_MAX: Duration = Duration::from_millis(3);
+/// A flush waits for one request from this many callers.
+const CALLERS_PER_REQUEST: usize = 4;
 
 /// A request to the committer, with the channel for its response.
 pub(crate) enum Request {
@@ -47,6 +52,8 @@ struct State {
     callers: usize,
     /// The number of requests that the committer's thread is waiting for, if more than one.
     wanted: usize,
+    /// Whether the group that is being served was meant to have several requests.
+    has_gathered: bool,
     waiting: VecDeque<Waiting>,
     /// When the committer's thread has work, even if the queue is empty.
     wake_at: Option<Instant>,
@@ -176,13 +183,34 @@ impl Queue {
     /// Waits briefly until a quarter of the callers are queued. The others keep the processors busy
     /// meanwhile, and each flush that is saved leaves them more time.
     fn gather(&self, state: &mut MutexGuard<'_, State>) {
-        state.wanted = state.callers / 4;
+        state.wanted = state.callers / CALLERS_PER_REQUEST;
+        state.has_gathered = state.wanted > 1;
         if state.waiting.len() < state.wanted
             && self.gathered.wait_for(state, GATHER_MAX).timed_out()
         {
-            state.callers = state.callers.min(4 * state.waiting.len());
+            state.callers = state.callers.min(CALLERS_PER_REQUEST * state.waiting.len());
         }
         state.wanted = 0;
+    }
+
+    /// Corrects the estimate of the callers after a flush, before its requests are answered.
+    ///
+    /// The size of a group alone would give too low an estimate, because most callers of a busy node
+    /// are waiting for a processor. If several durable commits arrived during the flush, the next
+    /// group can wait for one more. If none did, the processors may have been idle.
+    pub(crate) fn note_flushed(&self) {
+        let mut state = self.state.lock();
+        if !std::mem::take(&mut state.has_gathered) {
+            return;
+        }
+        let txns = state.waiting.iter().filter_map(|it| it.request.txn());
+        let durable = txns.filter(|txn| txn.durability == Durability::Sync);
+        let arrived = durable.take(2).count();
+        state.callers = match arrived {
+            0 => state.callers.saturating_sub(CALLERS_PER_REQUEST),
+            1 => state.callers,
+            _ => state.callers + CALLERS_PER_REQUEST,
+        };
     }
 
     /// Takes the first request, unless it is a commit that must be durable before it is visible.

@@ -107,7 +107,7 @@ impl DiskSpace {
         let is_deletion = |op: &&Op| matches!(op, Op::Delete(_) | Op::DeleteRange(_));
         let deletions = txn.ops.iter().filter(is_deletion).count();
         let kept = match 2 * deletions > txn.ops.len() {
-            true => KEPT_BY_COLLECTION.min(self.reserve / 8),
+            true => self.kept_by_all(),
             false => KEPT_BY_DELETIONS.min(self.reserve / 2),
         };
         if left < kept && (deletions > 0 || self.free < kept) {
@@ -132,6 +132,16 @@ impl DiskSpace {
             return Err(error::nearly_full(self.reserve));
         }
         Ok(())
+    }
+
+    /// Returns the free bytes if another program has taken even some of the space that every
+    /// transaction leaves free.
+    pub(crate) fn exhausted(&self) -> Option<u64> {
+        (self.free < self.kept_by_all()).then_some(self.free)
+    }
+
+    fn kept_by_all(&self) -> u64 {
+        KEPT_BY_COLLECTION.min(self.reserve / 8)
     }
 
     fn is_short(&self) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use fuser::{INodeNo, Notifier};
 use futures::{FutureExt, StreamExt};
@@ -98,6 +98,8 @@ enum Stale {
     Content(INodeNo),
     /// Like `Content`, by the kernel's number instead of the zone's.
     ShownContent(INodeNo),
+    /// Like `Attributes`, by the kernel's number.
+    ShownAttributes(INodeNo),
 }
 
 /// A message to the thread that notifies the kernel.
@@ -311,6 +313,11 @@ impl Invalidator {
         }
     }
 
+    /// Makes the kernel ask for an inode's attributes again. This waits for no request.
+    pub(crate) fn invalidate_attributes(&self, ino: INodeNo) {
+        self.invalidate(&Stale::ShownAttributes(ino));
+    }
+
     async fn invalidate_now(self: &Arc<Self>, all: BTreeSet<Stale>) -> Result<()> {
         let news = Arc::clone(self);
         let told = spawn_blocking(move || all.iter().for_each(|stale| news.invalidate(stale)));
@@ -338,9 +345,10 @@ impl Invalidator {
         | Stale::Place(ino, _)
         | Stale::Attributes(ino)
         | Stale::Content(ino)
-        | Stale::ShownContent(ino)) = stale;
+        | Stale::ShownContent(ino)
+        | Stale::ShownAttributes(ino)) = stale;
         let ino = match stale {
-            Stale::ShownContent(_) => *ino,
+            Stale::ShownContent(_) | Stale::ShownAttributes(_) => *ino,
             _ => match (self.renumber)(Ino(ino.0)) {
                 Some(ino) => INodeNo(ino.0),
                 None => return,
@@ -348,10 +356,14 @@ impl Invalidator {
         };
         let told = match stale {
             Stale::PendingLookups(_) => notifier.inval_entry(ino, OsStr::new(ANY_NAME)),
-            Stale::Name(_, name) => notifier.inval_entry(ino, OsStr::new(name)),
+            Stale::Name(_, name) => {
+                let began = Instant::now();
+                let told = notifier.inval_entry(ino, OsStr::new(name));
+                told.map(|()| self.place.invalidated(Ino(ino.0), name, began))
+            }
             Stale::Place(_, path) => return self.place.look_up(Ino(ino.0), path),
             // A negative offset keeps the cached content.
-            Stale::Attributes(_) => notifier.inval_inode(ino, -1, 0),
+            Stale::Attributes(_) | Stale::ShownAttributes(_) => notifier.inval_inode(ino, -1, 0),
             Stale::Content(_) | Stale::ShownContent(_) => notifier.inval_inode(ino, 0, 0),
         };
         if let Err(error) = told {

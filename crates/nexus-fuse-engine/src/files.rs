@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
+use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use fuser::{
     Errno, FileHandle, FopenFlags, INodeNo, OpenAccMode, OpenFlags, ReplyOpen, WriteFlags,
 };
+use futures::future::join;
 use nexus_kernel::{Error, Kind};
 use nexus_types::{Ino, NewKind, OpenMode, Stat};
 use parking_lot::Mutex;
@@ -21,8 +23,10 @@ use crate::names::{Creator, text};
 use crate::volume::VolumeFile;
 
 mod passthrough;
+mod uncached;
 
 use passthrough::{Passthrough, Past};
+use uncached::Uncached;
 
 /// The files that the kernel has open, by file handle.
 #[derive(Default)]
@@ -33,6 +37,7 @@ pub(crate) struct Files {
     next: AtomicU64,
     pages: Pages,
     pub(crate) passthrough: Passthrough,
+    pub(crate) uncached: Uncached,
 }
 
 /// The result of opening a file, to be returned to the kernel.
@@ -114,8 +119,32 @@ impl Opened {
 }
 
 impl Core {
+    /// Opens a file that a thread has found through the kernel's cache.
     pub(crate) async fn open(
         &self,
+        thread: u32,
+        ino: INodeNo,
+        flags: OpenFlags,
+        kills_set_ids: bool,
+    ) -> FuseResult<Opened> {
+        let check = Box::pin(self.check_path(thread, ino));
+        let mut opened = self.open_if(check, ino, flags, kills_set_ids).await?;
+        self.files.uncached.opened(Ino(ino.0), flags, &mut opened);
+        let version = self.files.get(opened.file)?.version();
+        // The size of an earlier version would cut reads short.
+        if !opened.hints.contains(FopenFlags::FOPEN_KEEP_CACHE)
+            && !self.never_changes(Ino(ino.0))
+            && !self.kernel_names.has_given(Ino(ino.0), version)
+        {
+            self.news.invalidate_attributes(ino);
+        }
+        Ok(opened)
+    }
+
+    /// Opens a file if `check` succeeds. Both run at the same time, unless the file is truncated.
+    async fn open_if(
+        &self,
+        check: impl Future<Output = FuseResult<()>>,
         ino: INodeNo,
         flags: OpenFlags,
         kills_set_ids: bool,
@@ -130,7 +159,22 @@ impl Core {
         } else {
             OpenMode::Read
         };
-        let file = self.volume.open(Ino(ino.0), mode, truncate).await?;
+        let opening = self.volume.open(Ino(ino.0), mode, truncate);
+        let (checked, file) = match truncate {
+            true => {
+                check.await?;
+                (Ok(()), opening.await)
+            }
+            false => join(check, opening).await,
+        };
+        if let Err(refusal) = checked {
+            if let Ok(file) = file {
+                // Nothing was written, so nothing can be lost.
+                drop(file.close().await);
+            }
+            return Err(refusal);
+        }
+        let file = file?;
         if kills_set_ids {
             self.drop_set_ids(ino).await?;
         }
@@ -159,6 +203,7 @@ impl Core {
         by: Creator,
     ) -> FuseResult<(Stat, Opened)> {
         let made = self.make(parent, name, NewKind::File, by).await;
+        let is_new = made.is_ok();
         let (stat, flags, kills_set_ids) = match made {
             Err(RequestError::Error(error))
                 if error.kind() == Kind::AlreadyExists && !has(flags, OFlags::EXCL) =>
@@ -170,7 +215,13 @@ impl Core {
             made => (made?, without(flags, OFlags::TRUNC), false),
         };
         let ino = INodeNo(stat.ino.0);
-        let handle = self.open(ino, flags, kills_set_ids).await?;
+        let mut handle = self
+            .open_if(ready(Ok(())), ino, flags, kills_set_ids)
+            .await?;
+        match is_new {
+            true => self.files.uncached.created(stat.ino, flags, &mut handle),
+            false => self.files.uncached.opened(stat.ino, flags, &mut handle),
+        }
         Ok((stat, handle))
     }
 
@@ -187,15 +238,25 @@ impl Core {
         flags: OpenFlags,
         from: WriteFlags,
     ) -> FuseResult<u32> {
+        let uncached = self.files.uncached.duties(file, flags);
         let file = self.files.get(file)?;
-        if from.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+        if from.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID)
+            && uncached.is_none_or(|duties| duties.checks_set_ids)
+        {
             self.drop_set_ids(INodeNo(file.ino().0)).await?;
+            if uncached.is_some() {
+                self.news.invalidate_attributes(INodeNo(file.ino().0));
+            }
         }
         let written = data.len() as u32;
         // Mapped pages are written back at their own offset, even if the file was opened for
         // appending.
         let appends = has(flags, OFlags::APPEND) && !from.contains(WriteFlags::FUSE_WRITE_CACHE);
         file.write((!appends).then_some(offset), data).await?;
+        if uncached.is_some_and(|duties| duties.syncs) {
+            // The kernel has no page of this write that a failure would make wrong.
+            file.fsync().await?;
+        }
         Ok(written)
     }
 
@@ -233,6 +294,7 @@ impl Core {
     /// Releases a file after its last descriptor was closed.
     pub(crate) async fn release(&self, file: FileHandle) -> FuseResult<()> {
         self.files.programs.lock().remove(&file.0);
+        self.files.uncached.closed(file);
         self.unlock_through(file).await;
         let file = self.files.open.lock().remove(&file.0);
         let Some(file) = file else {

@@ -17,15 +17,14 @@ use fuser::{
 use nexus_types::Ino;
 use tokio::sync::watch;
 
-use crate::attributes::{Changes, attributes};
+use crate::attributes::Changes;
 use crate::bridge::Bridge;
 use crate::callers::Callers;
 use crate::files::writes;
-use crate::history::{attributes_kept_for, name_kept_for};
 use crate::locks::{answer_lock, fcntl, flock};
 use crate::mounted::Core;
-use crate::names::Creator;
-use crate::replies::{GENERATION, NO_ENTRY, Plus, done, opened, sized};
+use crate::names::{Creator, key};
+use crate::replies::{Plus, done, opened, sized};
 
 mod locking;
 
@@ -69,18 +68,13 @@ impl Filesystem for ZoneFilesystem {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let (core, name, cache_for) = (self.core(), name.to_owned(), self.cache_for());
-        let thread = request.pid();
-        let work = async move { core.lookup_for(thread, parent, &name).await };
-        let states = Arc::clone(&self.core.states);
-        self.bridge
-            .serve("lookup", reply, work, move |reply, found| {
-                let ino = found.as_ref().map(|stat| stat.ino);
-                let cache_for = name_kept_for(Ino(parent.0), ino).unwrap_or(cache_for);
-                ino.into_iter().for_each(|ino| states.told(ino));
-                let attributes = found.map_or(NO_ENTRY, |stat| attributes(&stat));
-                reply.entry(&cache_for, &attributes, GENERATION);
-            });
+        let (core, name, thread) = (self.core(), name.to_owned(), request.pid());
+        let found = self.found(key(parent, &name));
+        let work = async move {
+            let lookup = core.lookup_for(thread, parent, &name);
+            core.after_walk(thread, parent, lookup).await
+        };
+        self.bridge.serve("lookup", reply, work, found);
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, times: u64) {
@@ -89,7 +83,7 @@ impl Filesystem for ZoneFilesystem {
 
     fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         let (core, thread) = (self.core(), request.pid());
-        let work = async move { core.after_walk(thread, core.getattr(ino)).await };
+        let work = async move { core.after_walk(thread, ino, core.getattr(ino)).await };
         self.bridge.serve("getattr", reply, work, self.attr());
     }
 
@@ -138,14 +132,15 @@ impl Filesystem for ZoneFilesystem {
         };
         let work = async move {
             let core = core.await;
-            core.after_walk(thread, core.setattr(ino, changes)).await
+            core.after_walk(thread, ino, core.setattr(ino, changes))
+                .await
         };
         self.bridge.serve("setattr", reply, work, self.attr());
     }
 
     fn readlink(&self, request: &Request, ino: INodeNo, reply: ReplyData) {
         let (core, thread) = (self.core(), request.pid());
-        let work = async move { core.after_walk(thread, core.readlink(ino)).await };
+        let work = async move { core.after_walk(thread, ino, core.readlink(ino)).await };
         self.bridge.serve("readlink", reply, work, |reply, target| {
             reply.data(target.as_bytes());
         });
@@ -163,8 +158,9 @@ impl Filesystem for ZoneFilesystem {
         reply: ReplyEntry,
     ) {
         let (core, name, by) = (self.acting(request), name.to_owned(), creator(owner, mode));
+        let entry = self.entry(parent, &name);
         let work = async move { core.await.mknod(parent, &name, by).await };
-        self.bridge.serve("mknod", reply, work, self.entry());
+        self.bridge.serve("mknod", reply, work, entry);
     }
 
     fn mkdir(
@@ -178,8 +174,13 @@ impl Filesystem for ZoneFilesystem {
         reply: ReplyEntry,
     ) {
         let (core, name, by) = (self.acting(request), name.to_owned(), creator(owner, mode));
-        let work = async move { core.await.mkdir(parent, &name, by).await };
-        self.bridge.serve("mkdir", reply, work, self.entry());
+        let (thread, entry) = (request.pid(), self.entry(parent, &name));
+        let work = async move {
+            let core = core.await;
+            let mkdir = core.mkdir(parent, &name, by);
+            core.adding(thread, parent, mkdir).await
+        };
+        self.bridge.serve("mkdir", reply, work, entry);
     }
 
     fn symlink(
@@ -193,8 +194,13 @@ impl Filesystem for ZoneFilesystem {
     ) {
         let (core, name, target) = (self.acting(request), name.to_owned(), target.to_owned());
         let by = creator(owner, 0o777);
-        let work = async move { core.await.symlink(parent, &name, &target, by).await };
-        self.bridge.serve("symlink", reply, work, self.entry());
+        let (thread, entry) = (request.pid(), self.entry(parent, &name));
+        let work = async move {
+            let core = core.await;
+            let symlink = core.symlink(parent, &name, &target, by);
+            core.adding(thread, parent, symlink).await
+        };
+        self.bridge.serve("symlink", reply, work, entry);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -231,8 +237,12 @@ impl Filesystem for ZoneFilesystem {
 
     fn link(&self, request: &Request, ino: INodeNo, to: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let (core, name) = (self.acting(request), name.to_owned());
-        let work = async move { core.await.link(ino, to, &name).await };
-        self.bridge.serve("link", reply, work, self.entry());
+        let (thread, entry) = (request.pid(), self.entry(to, &name));
+        let work = async move {
+            let core = core.await;
+            core.adding(thread, to, core.link(ino, to, &name)).await
+        };
+        self.bridge.serve("link", reply, work, entry);
     }
 
     fn open(
@@ -247,7 +257,7 @@ impl Filesystem for ZoneFilesystem {
         let thread = request.pid();
         let work = async move {
             let core = if writes(flags) { acting.await } else { core };
-            core.after_walk(thread, core.open(ino, flags, kills_set_ids))
+            core.ending_walk(thread, ino, core.open(thread, ino, flags, kills_set_ids))
                 .await
         };
         let files = Arc::clone(&self.core.files);
@@ -270,17 +280,13 @@ impl Filesystem for ZoneFilesystem {
         reply: ReplyCreate,
     ) {
         let (core, name, by) = (self.acting(request), name.to_owned(), creator(owner, mode));
-        let (cache_for, flags) = (self.cache_for(), OpenFlags(flags));
+        let (thread, created) = (request.pid(), self.created(key(parent, &name)));
         let work = async move {
             let core = core.await;
-            core.create(parent, &name, flags, kills_set_ids, by).await
+            let create = core.create(parent, &name, OpenFlags(flags), kills_set_ids, by);
+            core.adding(thread, parent, create).await
         };
-        self.bridge
-            .serve("create", reply, work, move |reply, (stat, opened)| {
-                let attributes = attributes(&stat);
-                let (file, hints) = (opened.file, opened.hints);
-                reply.created(&cache_for, &attributes, GENERATION, file, hints);
-            });
+        self.bridge.serve("create", reply, work, created);
     }
 
     fn read(
@@ -409,9 +415,12 @@ impl Filesystem for ZoneFilesystem {
         self.bridge.serve("release", reply, work, done);
     }
 
-    fn opendir(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        let core = self.core();
-        let work = async move { core.opendir(ino).await };
+    fn opendir(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        let (core, thread) = (self.core(), request.pid());
+        let work = async move {
+            let opening = core.opendir(thread, ino);
+            core.ending_walk(thread, ino, opening).await
+        };
         self.bridge.serve("opendir", reply, work, opened);
     }
 
@@ -442,8 +451,8 @@ impl Filesystem for ZoneFilesystem {
         let core = self.core();
         let mut reply = Plus {
             reply,
-            cache_for: attributes_kept_for(Ino(ino.0)).unwrap_or(self.cache_for()),
-            states: Arc::clone(&self.core.states),
+            directory: Ino(ino.0),
+            naming: self.naming(),
         };
         self.bridge.fill("readdirplus", async move {
             let listed = core.list(ino, directory, offset, true, &mut reply);

@@ -18,7 +18,7 @@ use nexus_types::{
     Replace, Replicated, SetAttributes, Stat, Version,
 };
 
-use crate::volume::{Caller, Name, ReadOnlyFile, Volume, VolumeFile, read_only};
+use crate::volume::{Caller, Coverage, Name, ReadOnlyFile, Volume, VolumeFile, read_only};
 
 pub(crate) use conflicts::ConflictFiles;
 use numbers::{Node, VirtualDir};
@@ -467,6 +467,7 @@ impl Volume for WithPast {
         }
     }
 
+    async fn coverage(&self, name: Name<'_>) -> Option<Coverage>;
     async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>>;
     async fn revision(&self) -> Result<Revision>;
     fn now(&self) -> Timestamp;

@@ -20,7 +20,7 @@
 //! | `bridge`, `request_poller` | tasks, limits and deadlines; polling for the next request |
 //! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | the request handlers |
 //! | `locks`, `mappings` | `flock` and `fcntl` locks shared by all mounts of a zone |
-//! | `stale_retry` | files that are replaced while a program is opening them |
+//! | `stale_retry`, `kernel_names` | paths that have changed since the kernel cached them |
 //! | `history` | the unlisted directories `.nexus/at`, `.nexus/conflicts` and `/__sys__` |
 //! | `zones` | the zones that are mounted inside the zone |
 //! | `callers` | identifying the calling program |
@@ -38,6 +38,7 @@ mod facts;
 mod files;
 mod filesystem;
 mod history;
+mod kernel_names;
 mod listing;
 mod locks;
 mod mappings;
@@ -59,5 +60,5 @@ pub use nexus_types::Conflicts;
 pub use nexus_types::PastContent;
 pub use options::{Locks, Options};
 pub use volume::{
-    Caller, MountedVolume, Name, PastState, PastVolume, RenameAcross, Volume, VolumeFile,
+    Caller, Coverage, MountedVolume, Name, PastState, PastVolume, RenameAcross, Volume, VolumeFile,
 };

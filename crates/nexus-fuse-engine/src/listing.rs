@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use fuser::{Errno, FileHandle, FopenFlags, INodeNo};
-use nexus_kernel::Kind;
+use futures::future::join;
+use nexus_kernel::{Kind, Timestamp};
 use nexus_types::{DirEntry, FileKind, Ino, Stat};
 use parking_lot::Mutex;
 
@@ -30,24 +31,26 @@ const CACHED_MAX: usize = 1 << 16;
 pub(crate) struct Directories {
     open: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Positions>>>>,
     next: AtomicU64,
-    /// When the kernel last began to cache the listing of each directory.
-    cached: Mutex<HashMap<Ino, Instant>>,
+    /// When the kernel last began to cache the listing of each directory, and the directory's
+    /// change time then.
+    cached: Mutex<HashMap<Ino, (Instant, Timestamp)>>,
 }
 
 impl Directories {
-    /// Returns whether the kernel's listing is younger than `age_max`. If not, the kernel must drop it.
-    fn keeps_listing(&self, ino: Ino, age_max: Duration) -> bool {
+    /// Returns whether the kernel's listing is current and younger than `age_max`. If not, the kernel
+    /// must drop it.
+    fn keeps_listing(&self, ino: Ino, changed: Timestamp, age_max: Duration) -> bool {
         let mut cached = self.cached.lock();
         if cached
             .get(&ino)
-            .is_some_and(|since| since.elapsed() < age_max)
+            .is_some_and(|(since, then)| *then == changed && since.elapsed() < age_max)
         {
             return true;
         }
         if cached.len() >= CACHED_MAX {
             cached.clear();
         }
-        cached.insert(ino, Instant::now());
+        cached.insert(ino, (Instant::now(), changed));
         false
     }
 }
@@ -67,8 +70,15 @@ pub(crate) trait Sink: Send {
 }
 
 impl Core {
-    pub(crate) async fn opendir(&self, ino: INodeNo) -> FuseResult<(FileHandle, FopenFlags)> {
-        let stat = self.volume.getattr(Ino(ino.0)).await?;
+    pub(crate) async fn opendir(
+        &self,
+        thread: u32,
+        ino: INodeNo,
+    ) -> FuseResult<(FileHandle, FopenFlags)> {
+        let attributes = self.volume.getattr(Ino(ino.0));
+        let (checked, stat) = join(self.check_path(thread, ino), attributes).await;
+        checked?;
+        let stat = stat?;
         if !stat.is_dir() {
             return Err(Errno::ENOTDIR.into());
         }
@@ -83,7 +93,7 @@ impl Core {
             || !conflicts.is_some_and(|it| it.affects(Ino(ino.0)))
                 && self
                     .directories
-                    .keeps_listing(Ino(ino.0), self.options.cache_for);
+                    .keeps_listing(Ino(ino.0), stat.changed, self.options.cache_for);
         let flags = match (stat.mount, is_kept) {
             (true, _) => FopenFlags::empty(),
             (false, false) => FopenFlags::FOPEN_CACHE_DIR,

@@ -105,6 +105,7 @@ impl Mount {
             files: Default::default(),
             directories: Default::default(),
             stale_retries: Default::default(),
+            kernel_names: mount_points.kernel_names(),
             locks: Default::default(),
             news: mount_points.home_news(),
         });

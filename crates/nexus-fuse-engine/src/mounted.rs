@@ -9,6 +9,7 @@ use crate::bridge::FuseResult;
 use crate::coherence::Invalidator;
 use crate::files::Files;
 use crate::history::{ConflictFiles, States};
+use crate::kernel_names::KernelNames;
 use crate::listing::Directories;
 use crate::locks::held::Locks;
 use crate::options::{self, Options};
@@ -25,6 +26,7 @@ pub(crate) struct Core {
     pub(crate) files: Arc<Files>,
     pub(crate) directories: Arc<Directories>,
     pub(crate) stale_retries: Arc<StaleRetries>,
+    pub(crate) kernel_names: Arc<KernelNames>,
     pub(crate) locks: Arc<Locks>,
     pub(crate) news: Arc<Invalidator>,
 }

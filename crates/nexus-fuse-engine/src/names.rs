@@ -9,6 +9,7 @@ use nexus_types::{FileKind, Ino, NewInode, NewKind, Replace, SpecialFile, Stat};
 use rustix::fs::FileType;
 
 use crate::bridge::FuseResult;
+use crate::kernel_names::Key;
 use crate::mounted::Core;
 
 const SET_GROUP_ID: u32 = 0o2000;
@@ -22,7 +23,7 @@ pub(crate) struct Creator {
 }
 
 impl Core {
-    /// Looks up a name. Returns `None` if it does not exist, which the kernel caches.
+    /// Looks up a name. Returns `None` if it does not exist.
     pub(crate) async fn lookup(&self, parent: INodeNo, name: &OsStr) -> FuseResult<Option<Stat>> {
         match self.volume.lookup((Ino(parent.0), text(name)?)).await {
             Ok(stat) => Ok(Some(stat)),
@@ -93,12 +94,16 @@ impl Core {
 
     pub(crate) async fn unlink(&self, parent: INodeNo, name: &OsStr) -> FuseResult<()> {
         self.check_writable()?;
-        Ok(self.volume.unlink((Ino(parent.0), text(name)?)).await?)
+        self.volume.unlink((Ino(parent.0), text(name)?)).await?;
+        self.kernel_names.removed(&key(parent, name));
+        Ok(())
     }
 
     pub(crate) async fn rmdir(&self, parent: INodeNo, name: &OsStr) -> FuseResult<()> {
         self.check_writable()?;
-        Ok(self.volume.rmdir((Ino(parent.0), text(name)?)).await?)
+        self.volume.rmdir((Ino(parent.0), text(name)?)).await?;
+        self.kernel_names.removed(&key(parent, name));
+        Ok(())
     }
 
     pub(crate) async fn rename(
@@ -114,9 +119,17 @@ impl Core {
             none if none.is_empty() => Replace::Allow,
             _ => return Err(Errno::EINVAL.into()),
         };
+        let (old, new) = (key(from.0, from.1), key(to.0, to.1));
         let from = (Ino(from.0.0), text(from.1)?);
         let to = (Ino(to.0.0), text(to.1)?);
-        Ok(self.volume.rename(from, to, replace).await?)
+        let names = &self.kernel_names;
+        names.set_moving([&old, &new], true);
+        let renamed = self.volume.rename(from, to, replace).await;
+        match &renamed {
+            Ok(()) => names.renamed(old, new, replace == Replace::Exchange),
+            Err(_) => names.set_moving([&old, &new], false),
+        }
+        Ok(renamed?)
     }
 
     pub(crate) async fn link(&self, ino: INodeNo, to: INodeNo, name: &OsStr) -> FuseResult<Stat> {
@@ -132,6 +145,10 @@ impl Core {
         debug_assert_eq!(stat.kind, FileKind::Symlink);
         Ok(stat.target.ok_or(Errno::EINVAL)?)
     }
+}
+
+pub(crate) fn key(directory: INodeNo, name: &OsStr) -> Key {
+    (Ino(directory.0), name.to_string_lossy().into())
 }
 
 /// Converts a name to UTF-8, which a zone requires.

@@ -40,6 +40,10 @@ impl Core {
         if !self.options.write_cache && passes_through(config) {
             self.files.passthrough.allow();
         }
+        // With the write-back cache, the kernel is to combine small writes.
+        if !self.options.write_cache && maps_uncached_files(config) {
+            self.files.uncached.allow();
+        }
         // If a value is too large, the setter returns the nearest value that the kernel accepts.
         let _ = config
             .set_max_write(WRITE_BYTES_MAX)
@@ -49,6 +53,15 @@ impl Core {
             .or_else(|most| config.set_max_readahead(most));
         let _ = config.set_max_background(BACKGROUND_REQUESTS_MAX);
     }
+}
+
+/// Allows shared mappings of files that bypass the page cache, and returns whether the kernel keeps
+/// them current. Most kernels before Linux 7 keep a page that was read during a write.
+fn maps_uncached_files(config: &mut KernelConfig) -> bool {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let major = release.split('.').next().unwrap_or_default();
+    let wanted = InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP;
+    major.parse::<u32>().is_ok_and(|major| major >= 7) && config.add_capabilities(wanted).is_ok()
 }
 
 /// Enables FUSE passthrough and returns whether the kernel accepted it. A stack depth of 1 lets a

@@ -3,11 +3,12 @@
 //! The mount does not know whether the zone is in this process (`LocalVolume`) or on a remote node.
 //! A volume follows the contract of the inode-level interface of `nexus-fs` and returns the same
 //! errors: a change is visible to all clients when the call returns, and durable after
-//! [`Volume::sync`] or [`VolumeFile::fsync`].
+//! [`Volume::sync`] or [`VolumeFile::fsync`]. The attributes of a new file that has buffered writes
+//! may be buffered with them.
 
 use std::fs::File;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -51,6 +52,12 @@ pub trait Volume: Send + Sync + 'static {
 
     /// Looks up a directory entry.
     async fn lookup(&self, name: Name<'_>) -> Result<Stat>;
+
+    /// Returns what the volume knows about a name and its directory without asking another process.
+    #[doc(hidden)]
+    async fn coverage(&self, _name: Name<'_>) -> Option<Coverage> {
+        None
+    }
 
     /// Returns the attributes of an inode, including the effect of unflushed writes.
     async fn getattr(&self, ino: Ino) -> Result<Stat>;
@@ -184,6 +191,18 @@ pub trait Volume: Send + Sync + 'static {
     }
 }
 
+/// Says that no other client has changed a directory's entries, or moved it or a directory above it.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Coverage {
+    /// Since when that is so.
+    pub since: Instant,
+    /// The root of the zone, above which nothing is known.
+    pub top: Ino,
+    /// The inode that has the name, if it is known.
+    pub entry: Option<Ino>,
+}
+
 /// A zone that is mounted in another. It has its own inode numbers and revisions.
 pub struct MountedVolume {
     /// The mounted zone.
@@ -290,6 +309,15 @@ pub trait VolumeFile: Send + Sync {
     /// after a split has moved the file to the zone in which `successor` is open.
     async fn move_writes_to(&self, _successor: &dyn VolumeFile) -> Result<()> {
         Ok(())
+    }
+
+    /// Changes the file's attributes after its buffered writes. Only
+    /// [`move_writes_to`](Self::move_writes_to) calls this, on the successor, if its volume buffers
+    /// attributes with the writes.
+    async fn set_attributes(&self, _set: SetAttributes) -> Result<()> {
+        Err(Error::unsupported(
+            "this volume cannot change attributes through an open file; change them by path",
+        ))
     }
 
     /// Flushes the writes made through this open file and closes it. A file that is dropped instead

@@ -18,7 +18,7 @@ use nexus_types::{
     SetAttributes, Stat, Version,
 };
 
-use crate::volume::{Caller, Name, Volume, VolumeFile, different_zones};
+use crate::volume::{Caller, Coverage, Name, Volume, VolumeFile, different_zones};
 
 use file::{MovableFile, Opened};
 use table::{Entered, Table, ZoneId};
@@ -218,6 +218,24 @@ impl Volume for WithZones {
             self.found(&parent, name, stat).await
         })
         .await
+    }
+
+    async fn coverage(&self, (directory, name): Name<'_>) -> Option<Coverage> {
+        let it = match (self.table.is_point(directory), self.table.place(directory)) {
+            (true, _) => {
+                let zone = self.table.already_open(directory)?;
+                let top = zone.top;
+                self.located(Some(zone), top)
+            }
+            (false, (Some(point), ino)) => self.located(Some(self.table.already_open(point)?), ino),
+            (false, (None, ino)) => self.located(None, ino),
+        };
+        let Coverage { since, top, entry } = it.volume.coverage((it.ino, name)).await?;
+        Some(Coverage {
+            since,
+            top: it.zone_id().unwrap_or(top),
+            entry: entry.and_then(|ino| self.table.shown(it.zone.as_deref(), ino).ok()),
+        })
     }
 
     async fn getattr(&self, ino: Ino) -> Result<Stat> {

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -13,8 +13,11 @@ use nexus_fs::{
     At, DirEntry, FeedQuery, FileLock, Handle, Ino, KeyPresence, Locker, LogQuery, NewInode,
     OpenMode, QuotaUse, Record, Replace, Session, SetAttributes, Stat, Version,
 };
-use nexus_fuse_engine::{Caller, Conflicts, MountedVolume, Name, PastVolume, Volume, VolumeFile};
+use nexus_fuse_engine::{
+    Caller, Conflicts, Coverage, MountedVolume, Name, PastVolume, Volume, VolumeFile,
+};
 use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
+use parking_lot::Mutex;
 
 use crate::local_past::LocalPast;
 
@@ -27,6 +30,8 @@ pub struct LocalVolume {
     locker: Arc<Locker>,
     enter: Option<EnterZone>,
     conflicts: Option<Arc<dyn Conflicts>>,
+    /// The revision that was last seen, and since when.
+    seen: Arc<Mutex<(Revision, Instant)>>,
 }
 
 /// Opens the zone that is mounted on an inode.
@@ -44,6 +49,7 @@ impl LocalVolume {
             locker,
             enter: None,
             conflicts: None,
+            seen: Arc::new(Mutex::new((Revision::ZERO, Instant::now()))),
         }
     }
 
@@ -78,6 +84,7 @@ impl Volume for LocalVolume {
             locker: Arc::clone(&self.locker),
             enter: self.enter.clone(),
             conflicts: self.conflicts.clone(),
+            seen: Arc::clone(&self.seen),
         })
     }
 
@@ -105,8 +112,28 @@ impl Volume for LocalVolume {
         self.session.lookup(parent, name).await
     }
 
+    async fn coverage(&self, (parent, name): Name<'_>) -> Option<Coverage> {
+        if let Some(ino) = self.session.cached_entry(parent, name) {
+            return Some(Coverage {
+                since: Instant::now(),
+                top: Ino::ROOT,
+                entry: Some(ino),
+            });
+        }
+        let revision = self.session.revision().await.ok()?;
+        let mut seen = self.seen.lock();
+        if seen.0 != revision {
+            *seen = (revision, Instant::now());
+        }
+        Some(Coverage {
+            since: seen.1,
+            top: Ino::ROOT,
+            entry: None,
+        })
+    }
+
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
-        self.session.setattr(ino, set, RELAXED).await
+        self.session.setattr_buffered(ino, set).await
     }
 
     async fn make(&self, (parent, name): Name<'_>, new: NewInode) -> Result<Stat> {

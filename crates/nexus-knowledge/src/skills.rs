@@ -176,6 +176,7 @@ impl<'f> Tiers<'f> {
         let mut steps = Vec::new();
         for package in &mut packages {
             package.check()?;
+            package.check_copyable()?;
             package.path = join(
                 self.directory(tier).ok_or_else(in_another_zone)?,
                 package.name(),
@@ -397,6 +398,7 @@ pub async fn export(files: &Session, ask: ExportSkill) -> Result<SkillArchive> {
     if ask.dependencies {
         tiers.complete(&mut packages, &[]).await?;
     }
+    packages.iter().try_for_each(Package::check_copyable)?;
     Ok(SkillArchive {
         zip: run_blocking(move || archive::pack(&packages))
             .await??

@@ -9,6 +9,10 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
+use self::span_fields::SpanFields;
+
+mod span_fields;
+
 /// The log level and format.
 #[derive(Clone, Debug)]
 pub struct LogConfig {
@@ -55,7 +59,11 @@ fn subscriber(
         let uncolored = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         lines.with_ansi(terminal && !uncolored).boxed()
     } else {
-        lines.json().flatten_event(true).boxed()
+        lines
+            .json()
+            .flatten_event(true)
+            .fmt_fields(SpanFields)
+            .boxed()
     };
     // Force the filters to be evaluated for every event. Otherwise, a filter's rejection that no
     // event followed stays cached on the thread and suppresses the next line:

@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;
+use std::time::Duration;
 
-use nexus_fuse_engine::Name;
+use nexus_fuse_engine::{Coverage, Name};
 use nexus_types::{DirEntry, FileKind, Ino, Stat};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -17,6 +18,10 @@ mod small_files;
 pub(crate) use calls::Call;
 pub(crate) use small_files::OpenedAhead;
 use small_files::{Content, Streak};
+
+/// How long the node lets a commit wait for the confirmation of a recall. A mount that has had no
+/// news for that long may have missed one, and does not use its cache.
+const RECALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct DirectoryCache(Mutex<Cached>);
@@ -31,6 +36,10 @@ struct Cached {
     next_call: u64,
     /// The number of the mount's own changes that are in progress on each inode.
     changing: HashMap<Ino, usize>,
+    /// Every recall that began before this time has been applied.
+    heard: Option<Instant>,
+    /// When a listing was last recalled. It may have given outdated answers until then.
+    recalled: Option<Instant>,
 }
 
 struct Listing {
@@ -40,6 +49,9 @@ struct Listing {
     entries: BTreeMap<Box<str>, Option<(Ino, FileKind)>>,
     /// The named pipes and sockets, which every page lists with their attributes.
     special: HashSet<Ino>,
+    /// When the lease was requested, when it arrived, and when it ends.
+    requested: Instant,
+    arrived: Instant,
     ends: Instant,
     opens: Streak,
 }
@@ -81,8 +93,27 @@ impl DirectoryCache {
         stat.map_or(Found::Unknown, |stat| Found::Stat(Box::new(stat.clone())))
     }
 
+    pub(crate) fn coverage(&self, (directory, name): Name<'_>) -> Option<Coverage> {
+        let cached = self.0.lock();
+        let listing = cached.listing(directory)?;
+        let since = cached.recalled.unwrap_or(listing.arrived);
+        let entry = listing.entries.get(name).copied().flatten();
+        Some(Coverage {
+            since: since.max(listing.arrived).into_std(),
+            top: Ino::ROOT,
+            entry: entry.map(|(ino, _)| ino),
+        })
+    }
+
+    /// Notes that the recalls have been applied which the node sent for a call that began at `asked`.
+    pub(crate) fn note_answer(&self, asked: Instant) {
+        self.0.lock().heard = Some(asked);
+    }
+
+    /// Leaves out symbolic links, because the node decides for each read of one whether to allow it.
     pub(crate) fn attributes(&self, ino: Ino) -> Option<Stat> {
-        self.0.lock().stat(ino).cloned()
+        let stat = self.0.lock().stat(ino).cloned();
+        stat.filter(|stat| stat.kind != FileKind::Symlink)
     }
 
     pub(crate) fn has_listing(&self, directory: Ino) -> bool {
@@ -133,6 +164,7 @@ impl DirectoryCache {
             cached.overtake(ino);
             affected.extend(cached.inodes.remove(&ino).map(|covered| covered.by));
             if cached.remove_listing(ino) {
+                cached.recalled = Some(Instant::now());
                 affected.push(ino);
             }
         }
@@ -162,7 +194,10 @@ impl DirectoryCache {
 impl Cached {
     fn listing(&self, directory: Ino) -> Option<&Listing> {
         let listing = self.listings.get(&directory);
-        listing.filter(|listing| listing.ends > Instant::now())
+        listing.filter(|it| {
+            let heard = it.requested.max(self.heard.unwrap_or(it.requested));
+            it.ends.min(heard + RECALL_TIMEOUT) > Instant::now()
+        })
     }
 
     fn stat(&self, ino: Ino) -> Option<&Stat> {
@@ -208,7 +243,7 @@ impl Cached {
 }
 
 /// Returns whether attributes may be cached. A file with several names can be changed through a
-/// directory that is not cached, and the node decides for each read of a link whether to allow it.
+/// directory that is not cached.
 fn is_cacheable(stat: &Stat) -> bool {
-    stat.is_dir() || (stat.kind == FileKind::File && stat.links == 1)
+    stat.is_dir() || stat.links == 1
 }

@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_client::{Finish, Inodes, Opened, Piece, Stat, Written};
+use nexus_client::{Finish, Inodes, Opened, Piece, Stat, WriteExtras, Written};
 use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
-use nexus_types::{Ino, check_file_size};
+use nexus_types::{Ino, SetAttributes, check_file_size};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -29,9 +29,6 @@ mod reopening;
 use flight::Flight;
 use predicting::NewFileTimes;
 use quota::Extent;
-
-/// The size at which a file's write-ahead log is flushed. The node would flush at this size too.
-const WAL_BYTES_MAX: usize = 64 << 20;
 
 /// An open file. All writers of an inode share one instance, so that their writes have a single
 /// order.
@@ -66,6 +63,8 @@ struct State {
     flight: Option<Flight>,
     /// `None` unless this volume has just created the file.
     times: Option<NewFileTimes>,
+    /// The attributes that are sent with the last of the buffered writes, and when they were set.
+    deferred: Option<(SetAttributes, Timestamp)>,
     extent: Extent,
     /// Whether the node lost the unflushed writes and another client has since changed the file.
     is_changed: bool,
@@ -89,6 +88,7 @@ impl OpenFile {
                 handle: opened.handle,
                 flight: None,
                 times: None,
+                deferred: None,
                 is_changed: false,
                 stat: None,
                 wal: WriteAheadLog::new(opened.stat.size),
@@ -205,7 +205,7 @@ impl OpenFile {
         self.shared.open.make_room().await?;
         let mut state = self.state.lock().await;
         self.check(&mut state)?;
-        self.make_room(&mut state).await?;
+        self.send_in_background(&mut state).await?;
         self.admit(&mut state, &write).await?;
         match write {
             Piece::Put(offset, bytes) => put(&mut state.wal, offset, bytes),
@@ -218,16 +218,12 @@ impl OpenFile {
             Piece::Truncate(size) => state.wal.truncate(size),
         }
         state.times.iter_mut().for_each(NewFileTimes::note_write);
+        if let Some((set, _)) = &mut state.deferred {
+            set.modified = None;
+        }
         self.note(&state);
         self.shared.prefetching.invalidate(self.ino);
         Ok(())
-    }
-
-    async fn make_room(&self, state: &mut State) -> Result<()> {
-        if state.wal.bytes() >= WAL_BYTES_MAX {
-            return self.send(state, self.flushes()).await;
-        }
-        self.send_in_background(state).await
     }
 
     fn note(&self, state: &State) {
@@ -330,7 +326,11 @@ impl OpenFile {
         let handle = self.handle(state).await?;
         self.check(state)?;
         let State {
-            wal, stat, times, ..
+            wal,
+            stat,
+            times,
+            deferred,
+            ..
         } = state;
         let time = times.as_ref().and_then(NewFileTimes::shown);
         *stat = None;
@@ -342,15 +342,21 @@ impl OpenFile {
                 Ok(false)
             }
             Next::Call(sequence, pieces) => {
-                let finish = if wal.is_last_call() {
-                    finish
-                } else {
-                    Finish::Nothing
+                let (finish, attributes) = match wal.is_last_call() {
+                    true => (finish, *deferred),
+                    false => (Finish::Nothing, None),
+                };
+                let extras = WriteExtras {
+                    written: time,
+                    attributes,
                 };
                 let written;
                 (written, *stat) = self
-                    .call(fence, handle, sequence, (pieces, time), finish)
+                    .call(fence, handle, sequence, (pieces, extras), finish)
                     .await?;
+                if attributes.is_some() {
+                    *deferred = None;
+                }
                 wal.answered(&written);
                 if finish != Finish::Nothing {
                     wal.flushed();
@@ -358,16 +364,24 @@ impl OpenFile {
                 Ok(!wal.is_unsent())
             }
             Next::Done
-                if finish == Finish::Nothing || wal.is_empty() && finish == Finish::Flush =>
+                if deferred.is_none()
+                    && (finish == Finish::Nothing || wal.is_empty() && finish == Finish::Flush) =>
             {
                 Ok(true)
             }
             Next::Done => {
                 let sequence = wal.next_sequence();
+                let extras = WriteExtras {
+                    written: None,
+                    attributes: *deferred,
+                };
                 (_, *stat) = self
-                    .call(fence, handle, sequence, (vec![], None), finish)
+                    .call(fence, handle, sequence, (vec![], extras), finish)
                     .await?;
-                wal.flushed();
+                *deferred = None;
+                if finish != Finish::Nothing {
+                    wal.flushed();
+                }
                 Ok(true)
             }
         }
@@ -379,18 +393,18 @@ impl OpenFile {
         fence: Option<u64>,
         handle: u64,
         sequence: u64,
-        (pieces, time): (Vec<Piece>, Option<Timestamp>),
+        (pieces, extras): (Vec<Piece>, WriteExtras),
         finish: Finish,
     ) -> Result<(Written, Option<Stat>)> {
         let inodes = &self.inodes;
         if self.shared.leases.is_supported() {
-            let call = inodes.write_and_get_attributes(
+            let call = inodes.write_and_set_attributes(
                 fence,
                 handle,
                 sequence,
                 pieces.clone(),
                 finish,
-                time,
+                extras,
             );
             match call.await {
                 // An older node has taken over.
@@ -401,7 +415,15 @@ impl OpenFile {
             }
         }
         let call = inodes.write_under(fence, handle, sequence, pieces, finish);
-        Ok((call.await?, None))
+        let written = call.await?;
+        let stat = match extras.attributes {
+            Some((set, _)) => Some(inodes.set_attributes(self.ino, set).await?),
+            None => None,
+        };
+        if stat.is_some() && finish == Finish::Fsync {
+            self.shared.sync().await?;
+        }
+        Ok((written, stat))
     }
 
     /// Makes an idempotent call on the file's handle, with retries.

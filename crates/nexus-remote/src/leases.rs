@@ -85,13 +85,30 @@ impl Leases {
         self.note(directory, Recent::Used, TERM);
     }
 
+    /// Takes the node's answer to a request for a lease that came with the creation of a directory.
+    pub(crate) fn keep_new(
+        &self,
+        call: &Call<'_>,
+        leased: Option<LeasedDirectory>,
+        requested: Instant,
+    ) -> Result<()> {
+        // Even after a refusal, the node may wait for this mount to confirm a recall.
+        self.granted.notify_one();
+        let Some(leased) = leased else {
+            return Ok(());
+        };
+        self.is_supported.store(true, Ordering::Relaxed);
+        self.note(Ino(leased.stat.ino), Recent::Used, TERM + LOOKUPS_WITHIN);
+        keep(call, leased, requested)
+    }
+
     /// Tries to lease a directory that is not cached, if that is likely to pay. An error is left for
     /// the caller's own call to find.
     pub(crate) async fn try_lease(&self, directory: Ino, need: Need) {
         if !self.claims(directory, need) {
             return;
         }
-        let (call, ends) = (self.cache.begin_read(), Instant::now() + TERM);
+        let (call, requested) = (self.cache.begin_read(), Instant::now());
         let answer = timeout(TERM / 5, self.inodes.lease_directory(directory.0)).await;
         if let Ok(Ok(_)) = answer {
             self.is_supported.store(true, Ordering::Relaxed);
@@ -99,7 +116,7 @@ impl Leases {
             self.granted.notify_one();
         }
         let kept = match answer {
-            Ok(Ok(Some(leased))) => keep(&call, leased, ends),
+            Ok(Ok(Some(leased))) => keep(&call, leased, requested),
             Ok(Ok(None)) | Err(_) => return,
             Ok(Err(error)) => Err(error),
         };
@@ -171,14 +188,14 @@ impl Drop for Leases {
     }
 }
 
-fn keep(call: &Call<'_>, leased: LeasedDirectory, ends: Instant) -> Result<()> {
+fn keep(call: &Call<'_>, leased: LeasedDirectory, requested: Instant) -> Result<()> {
     let entries = leased.entries.into_iter().map(convert::entry);
     let entries = entries.collect::<Result<_>>()?;
     call.leased(
         Stat::try_from(leased.stat)?,
         Ino(leased.parent),
         entries,
-        ends,
+        requested..requested + TERM,
     );
     Ok(())
 }
@@ -189,6 +206,7 @@ async fn listen(leases: Weak<Leases>, inodes: Inodes, granted: Arc<Notify>) {
         granted.notified().await;
         let (mut confirmed, mut swept) = (0, Instant::now());
         loop {
+            let asked = Instant::now();
             let recall = timeout(2 * TERM, inodes.await_recall(confirmed)).await;
             let Some(leases) = leases.upgrade() else {
                 return;
@@ -201,6 +219,7 @@ async fn listen(leases: Weak<Leases>, inodes: Inodes, granted: Arc<Notify>) {
                 leases.cache.clear();
             }
             leases.recall(recall.inos.into_iter().map(Ino));
+            leases.cache.note_answer(asked);
             confirmed = recall.sequence;
             if swept.elapsed() >= TERM {
                 leases.cache.sweep();

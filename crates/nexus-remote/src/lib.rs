@@ -2,9 +2,9 @@
 //! crate is meant for users who embed Nexus.
 //!
 //! Writes to a file are buffered and sent to the node in calls of up to 3 MiB, at the latest when
-//! the file is read or its size is requested through the same volume. They stay in memory until the
-//! node has committed them as a version, and are resent if the node restarts. Calls that get no
-//! response are retried for the time given by [`Options::patience`], and then fail with
+//! an existing file is read or its size is requested through the same volume. They stay in memory
+//! until the node has committed them as a version, and are resent if the node restarts. Calls that
+//! get no response are retried for the time given by [`Options::patience`], and then fail with
 //! `Unavailable`.
 //!
 //! | module | purpose |

@@ -25,7 +25,7 @@ const GATHER_IN_BURST_FOR: Duration = Duration::from_millis(50);
 const NAMED_MAX: usize = 16_384;
 
 /// When all write-ahead logs together reach this size, the largest is flushed.
-const ALL_WALS_BYTES_MAX: usize = 256 << 20;
+const ALL_WALS_BYTES_MAX: usize = 128 << 20;
 /// Writes to a file that stays open are flushed after this time.
 const AGE_MAX: Duration = Duration::from_secs(30);
 /// The number of such files that are flushed concurrently.
@@ -37,7 +37,8 @@ type Writers = HashMap<u64, Weak<OpenFile>>;
 pub(crate) struct OpenFiles {
     /// The files that are open for writing, by inode.
     writers: Mutex<Writers>,
-    handles: Mutex<HashSet<u64>>,
+    /// The node's handles, each with the number of its users.
+    handles: Mutex<HashMap<u64, usize>>,
     /// The files that the node opened when it created them, and that the kernel has not opened yet.
     made: Mutex<HashMap<u64, Opened>>,
     /// The total size of all write-ahead logs.
@@ -63,13 +64,30 @@ impl OpenFiles {
         files
     }
 
+    /// Adds a handle with one user, unless it is in the table.
     pub(crate) fn add_handle(&self, handle: u64) {
-        self.handles.lock().insert(handle);
+        self.handles.lock().entry(handle).or_insert(1);
     }
 
-    /// Queues a handle to be closed in the background.
+    /// Adds a user to a handle. Returns false if the handle is closed or lost.
+    pub(crate) fn share_handle(&self, handle: u64) -> bool {
+        let mut handles = self.handles.lock();
+        let Some(users) = handles.get_mut(&handle) else {
+            return false;
+        };
+        *users += 1;
+        true
+    }
+
+    /// Removes a user of a handle. After the last, queues the handle to be closed in the background.
     pub(crate) fn close_handle(&self, handle: u64) {
-        if self.forget_handle(handle) {
+        let mut handles = self.handles.lock();
+        let Some(users) = handles.get_mut(&handle) else {
+            return;
+        };
+        *users -= 1;
+        if *users == 0 {
+            handles.remove(&handle);
             // Sending fails only while the volume is being dropped. The lease then expires.
             let _ = self.closing.send(handle);
         }
@@ -77,7 +95,7 @@ impl OpenFiles {
 
     /// Stops renewing a handle, and returns whether it was in the table.
     pub(crate) fn forget_handle(&self, handle: u64) -> bool {
-        self.handles.lock().remove(&handle)
+        self.handles.lock().remove(&handle).is_some()
     }
 
     /// Stores a file that the node opened on creation, for the `open` call that follows.
@@ -90,7 +108,7 @@ impl OpenFiles {
 
     pub(crate) fn take_made(&self, ino: u64) -> Option<Opened> {
         let opened = self.made.lock().remove(&ino)?;
-        let known = |handle| self.handles.lock().contains(&handle);
+        let known = |handle| self.handles.lock().contains_key(&handle);
         opened.handle.is_some_and(known).then_some(opened)
     }
 
@@ -104,6 +122,14 @@ impl OpenFiles {
         let file = make();
         writers.insert(ino, Arc::downgrade(&file));
         file
+    }
+
+    /// Works like [`join`](Self::join), but only if the inode has a writer.
+    pub(crate) fn join_others(&self, ino: u64) -> Option<Arc<OpenFile>> {
+        let writers = self.writers.lock();
+        let file = writers.get(&ino)?.upgrade()?;
+        file.users.fetch_add(1, Ordering::Relaxed);
+        Some(file)
     }
 
     /// Removes one writer of a file, and returns whether it was the last.
@@ -233,7 +259,7 @@ async fn renew(inodes: Inodes, files: Weak<OpenFiles>) {
         tokio::time::sleep(RENEW_EVERY).await;
         let Some(files) = files.upgrade() else { return };
         made = files.close_made(&made);
-        let handles: Vec<u64> = files.handles.lock().iter().copied().collect();
+        let handles: Vec<u64> = files.handles.lock().keys().copied().collect();
         for handles in handles.chunks(NAMED_MAX) {
             let unknown = inodes.keep_alive(handles.to_vec());
             match tokio::time::timeout(RENEW_EVERY, unknown).await {

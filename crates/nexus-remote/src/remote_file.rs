@@ -10,7 +10,7 @@ use bytes::Bytes;
 use nexus_client::Piece;
 use nexus_fuse_engine::VolumeFile;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
-use nexus_types::{FileLock, Ino};
+use nexus_types::{FileLock, Ino, SetAttributes};
 
 use crate::file::OpenFile;
 
@@ -94,6 +94,7 @@ impl VolumeFile for RemoteFile {
     async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
     async fn zero(&self, offset: u64, length: u64) -> Result<()>;
     async fn move_writes_to(&self, successor: &dyn VolumeFile) -> Result<()>;
+    async fn set_attributes(&self, set: SetAttributes) -> Result<()>;
     async fn flush(&self) -> Result<()>;
     async fn fsync(&self) -> Result<()>;
 }

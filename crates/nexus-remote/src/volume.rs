@@ -6,14 +6,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use nexus_client::{Client, Inodes, LogQuery, MoveOptions, Opened};
+use nexus_client::{Client, Inodes, MoveOptions, Opened};
 use nexus_fuse_engine::{
-    Caller, MountedVolume, Name, PastVolume, RenameAcross, Volume, VolumeFile,
+    Caller, Coverage, MountedVolume, Name, PastVolume, RenameAcross, Volume, VolumeFile,
 };
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::{
     At, Conflicts, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode,
-    QuotaUse, Record, Replace, Replicated, SetAttributes, SpecialFile, Stat, Version,
+    QuotaUse, Record, Replace, Replicated, SetAttributes, Stat, Version,
 };
 
 use crate::conflicts::conflicts_of;
@@ -27,13 +27,11 @@ use crate::remote_file::RemoteFile;
 use crate::retry::{Retry, with_retries};
 use crate::shared::Shared;
 
+mod names;
 mod reading;
 mod start;
 
 pub use start::Options;
-
-/// The number of recent commits that are searched for a change whose response was lost.
-const COMMITS_SEARCHED: u32 = 256;
 
 /// A volume for a zone on a remote node.
 pub struct RemoteVolume {
@@ -127,86 +125,13 @@ impl RemoteVolume {
         Ok(entries)
     }
 
-    /// Returns the attributes of an existing entry if an earlier attempt of the same call created
-    /// it.
-    async fn is_made(&self, (parent, name): Name<'_>) -> Result<Option<nexus_client::Stat>> {
-        let found = self.inodes.lookup(parent.0, name, &latest()).await?;
-        let query = LogQuery {
-            request_id: Some(self.shared.request_id.clone()),
-            newest_first: true,
-            limit: COMMITS_SEARCHED,
-            ..LogQuery::default()
-        };
-        let log = self.client.log(query).await?;
-        let mut changes = log.records.iter().flat_map(|record| &record.changes);
-        let ours = changes.any(|change| change.ino == found.ino && change.parent == parent.0);
-        Ok(ours.then_some(found))
-    }
-
-    async fn try_make(&self, at: Name<'_>, new: &NewInode, again: bool) -> Result<Opened> {
-        let is_file = new.kind == NewKind::File && SpecialFile::of_mode(new.mode).is_none();
-        let made = self
-            .inodes
-            .make(at.0.0, at.1, convert::new_inode(new), is_file);
-        match made.await {
-            Err(error) if again && error.kind() == Kind::AlreadyExists => {
-                let stat = self.is_made(at).await?.ok_or(error)?;
-                Ok(Opened {
-                    stat,
-                    handle: None,
-                    head: Bytes::new(),
-                    size_max: None,
-                })
-            }
-            made => made,
-        }
-    }
-
-    async fn remove(&self, (parent, name): Name<'_>, directory: bool) -> Result<()> {
-        let remove = |again| async move {
-            match self.inodes.remove(parent.0, name, directory).await {
-                // An earlier attempt of this call removed the entry.
-                Err(error) if again && error.kind() == Kind::NotFound => Ok(()),
-                removed => removed,
-            }
-        };
-        let call = self.cache().begin_change(&[(parent, name)], None);
-        with_retries(self.shared.patience, remove).await?;
-        call.removed((parent, name));
-        Ok(())
-    }
-
-    /// Flushes a file before it is renamed. A file that replaces another gets a later version that
-    /// includes its writes, so no write may remain to be sent against the previous version.
-    async fn flush_to_move(&self, (parent, name): Name<'_>) -> Result<()> {
-        if !self.shared.open.holds_any() {
-            return Ok(());
-        }
-        let at = latest();
-        let moved = self.ask(|| self.inodes.lookup(parent.0, name, &at));
-        match self.shared.open.writer(moved.await?.ino) {
-            Some(writer) => writer.flush().await,
-            None => Ok(()),
-        }
-    }
-
-    async fn try_rename(
-        &self,
-        from: Name<'_>,
-        to: Name<'_>,
-        replace: Replace,
-        again: bool,
-    ) -> Result<()> {
-        let (from, to) = ((from.0.0, from.1), (to.0.0, to.1));
-        let renamed = self.inodes.rename(from, to, replace);
-        match renamed.await {
-            // An earlier attempt of this call may have moved the entry.
-            Err(error) if again && error.kind() == Kind::NotFound => {
-                let moved = self.inodes.lookup(to.0, to.1, &latest()).await;
-                moved.map(drop).map_err(|_| error)
-            }
-            renamed => renamed,
-        }
+    /// Opens a file that is still empty and that this volume has open for writing, without a call.
+    /// The lease on its attributes shows that neither the file nor the key's rights have changed.
+    fn join_writers(&self, ino: Ino) -> Option<RemoteFile> {
+        let stored = self.cache().attributes(ino);
+        let stored = stored.filter(|stored| stored.version == 1 && stored.size == 0)?;
+        let file = self.shared.open.join_others(ino.0)?;
+        Some(RemoteFile::new(file, stored.version))
     }
 }
 
@@ -250,6 +175,10 @@ impl Volume for RemoteVolume {
         self.settled(found).await.inspect(|stat| call.told(stat))
     }
 
+    async fn coverage(&self, name: Name<'_>) -> Option<Coverage> {
+        self.cache().coverage(name)
+    }
+
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
         if !self.is_being_written(ino)
             && let Some(stat) = self.cache().attributes(ino)
@@ -259,12 +188,19 @@ impl Volume for RemoteVolume {
         if let Some(stat) = self.shared.open.writer(ino.0).and_then(|it| it.predict()) {
             return Ok(stat);
         }
-        if let Some(stat) = self.shared.open.settle(ino.0).await? {
-            return Stat::try_from(stat);
-        }
+        let refused = match self.shared.open.settle(ino.0).await {
+            Ok(Some(stat)) => return Stat::try_from(stat),
+            Ok(None) => None,
+            // A full disk is the writer's error. Others must be able to list and remove the file.
+            Err(error) if error.kind() == Kind::LimitExceeded => self.shared.open.writer(ino.0),
+            Err(error) => return Err(error),
+        };
         let (at, call) = (latest(), self.cache().begin_read());
-        let stat = Stat::try_from(self.ask(|| self.inodes.attributes(ino.0, &at)).await?)?;
+        let mut stat = Stat::try_from(self.ask(|| self.inodes.attributes(ino.0, &at)).await?)?;
         call.told(&stat);
+        if let Some(writer) = refused {
+            stat.size = writer.size().await;
+        }
         Ok(stat)
     }
 
@@ -277,6 +213,10 @@ impl Volume for RemoteVolume {
             resized.and(file.close().await)?;
             set.size = None;
         }
+        let writer = self.shared.open.writer(ino.0);
+        if let Some(stat) = writer.and_then(|it| it.defer_attributes(set)) {
+            return Ok(stat);
+        }
         self.shared.open.settle(ino.0).await?;
         let call = self.cache().begin_change(&[], Some(ino));
         let stat = self.ask(|| self.inodes.set_attributes(ino.0, set)).await;
@@ -285,16 +225,8 @@ impl Volume for RemoteVolume {
     }
 
     async fn make(&self, at: Name<'_>, new: NewInode) -> Result<Stat> {
-        let make = |again| self.try_make(at, &new, again);
-        let call = self.cache().begin_change(&[at], None);
-        let opened = with_retries(self.shared.patience, make).await?;
-        let stat = Stat::try_from(opened.stat.clone())?;
-        call.made(at, &stat);
-        if stat.is_dir() {
-            self.shared.leases.expect_use(stat.ino);
-        }
-        self.shared.open.keep_made(opened);
-        Ok(stat)
+        let leases = new.kind == NewKind::Directory;
+        self.make_on_node(at, &new, leases).await
     }
 
     async fn unlink(&self, name: Name<'_>) -> Result<()> {
@@ -306,16 +238,7 @@ impl Volume for RemoteVolume {
     }
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
-        let rename = |again| self.try_rename(from, to, replace, again);
-        let call = self.cache().begin_change(&[from, to], None);
-        if replace == Replace::Exchange {
-            // An exchange is not retried, because a second one would undo the first.
-            return Retry::new(self.shared.patience).once(rename(false)).await;
-        }
-        self.flush_to_move(from).await?;
-        with_retries(self.shared.patience, rename).await?;
-        call.renamed(from, to);
-        Ok(())
+        self.rename_on_node(from, to, replace).await.map(drop)
     }
 
     async fn rename_across(&self, name: Name<'_>, rename: &RenameAcross) -> Result<Option<Ino>> {
@@ -356,23 +279,8 @@ impl Volume for RemoteVolume {
         Ok(ino.inspect(|ino| self.shared.prefetching.invalidate(ino.0)))
     }
 
-    async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {
-        let link = |again| async move {
-            match self.inodes.link(ino.0, parent.0, name).await {
-                Err(error) if again && error.kind() == Kind::AlreadyExists => {
-                    let found = self.inodes.lookup(parent.0, name, &latest()).await?;
-                    // If the inode matches, an earlier attempt of this call created the link.
-                    if found.ino == ino.0 {
-                        Ok(found)
-                    } else {
-                        Err(error)
-                    }
-                }
-                linked => linked,
-            }
-        };
-        let _call = self.cache().begin_change(&[(parent, name)], Some(ino));
-        let linked = with_retries(self.shared.patience, link).await?;
+    async fn link(&self, ino: Ino, to: Name<'_>) -> Result<Stat> {
+        let linked = self.link_on_node(ino, to).await?;
         self.settled(linked).await
     }
 
@@ -470,10 +378,13 @@ impl Volume for RemoteVolume {
                 file
             }
             Some(opened) => RemoteFile::new(self.open_file(&opened, false), opened.stat.version),
-            None if writes => {
-                let opened = self.ask(|| self.inodes.open(ino.0, true, 0));
-                self.writer(&opened.await?)
-            }
+            None if writes => match self.join_writers(ino) {
+                Some(file) => file,
+                None => {
+                    let opened = self.ask(|| self.inodes.open(ino.0, true, 0));
+                    self.writer(&opened.await?)
+                }
+            },
             None => self.open_to_read(ino).await?,
         };
         let file = Arc::new(file);

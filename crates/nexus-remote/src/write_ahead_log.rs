@@ -117,6 +117,30 @@ impl WriteAheadLog {
         is_unsent.then(|| self.entries.iter().fold(self.base, size))
     }
 
+    /// Returns a range of a file that was empty before the entries, if no call was ever made.
+    pub(crate) fn read_if_all_unsent(&self, offset: u64, length: usize) -> Option<Bytes> {
+        let size = self.size_if_all_unsent().filter(|_| self.base == 0)?;
+        let end = offset.saturating_add(length as u64).min(size).max(offset);
+        let index = |at: u64| (at.clamp(offset, end) - offset) as usize;
+        let (mut read, mut size) = (vec![0_u8; index(end)], 0);
+        for entry in &self.entries {
+            size = entry.size_after(size);
+            let (at, bytes) = match &entry.what {
+                WriteOp::Put(at, data) => (*at, data.as_slice()),
+                WriteOp::Append(data) => (size - data.len() as u64, data.as_slice()),
+                WriteOp::Truncate(at) => {
+                    read[index(*at)..].fill(0);
+                    continue;
+                }
+            };
+            let part = &mut read[index(at)..index(at + bytes.len() as u64)];
+            let skipped = offset.saturating_sub(at).min(bytes.len() as u64) as usize;
+            let rest = &bytes[skipped..skipped + part.len()];
+            part.copy_from_slice(rest);
+        }
+        Some(Bytes::from(read))
+    }
+
     /// Returns whether enough writes are buffered to send them before they are needed.
     pub(crate) fn is_worth_a_call(&self) -> bool {
         self.buffered >= PIECE_BYTES_MAX || self.is_full()
@@ -171,7 +195,7 @@ impl WriteAheadLog {
         let may_grow = self.entries.len() > self.has + self.in_flight;
         let last = self.entries.back_mut().filter(|_| may_grow)?;
         let fits = more < JOINED_BYTES_MAX && last.len() + more <= PIECE_BYTES_MAX;
-        (fits && !last.doubtful && touches(last)).then_some(last)
+        (fits && !last.doubtful && !last.is_large_write() && touches(last)).then_some(last)
     }
 
     /// Returns the next step. The same call is returned until it is [answered](Self::answered).
@@ -337,6 +361,17 @@ impl Entry {
         }
     }
 
+    /// Returns whether a merge would have to copy many bytes. The kernel splits a large write from
+    /// an unaligned buffer into such a write and a tiny one.
+    fn is_large_write(&self) -> bool {
+        match &self.what {
+            WriteOp::Put(_, Data::Whole(bytes)) | WriteOp::Append(Data::Whole(bytes)) => {
+                bytes.len() >= JOINED_BYTES_MAX
+            }
+            _ => false,
+        }
+    }
+
     fn join(&mut self, bytes: &Bytes) {
         // The recorded end was that of the entry before the merge.
         self.end = None;
@@ -393,6 +428,13 @@ impl Data {
         match self {
             Self::Whole(bytes) => bytes.len(),
             Self::Joined(bytes) => bytes.len(),
+        }
+    }
+
+    fn as_slice(&self) -> &[u8] {
+        match self {
+            Self::Whole(bytes) => bytes,
+            Self::Joined(bytes) => bytes,
         }
     }
 

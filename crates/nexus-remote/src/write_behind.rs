@@ -1,7 +1,7 @@
-//! [`WriteBehindVolume`], which answers changes below the directories that it has created without
-//! waiting for the node.
+//! [`WriteBehindVolume`], which answers changes in leased directories without waiting for the node.
 //!
-//! The mount leases each directory that it creates. It keeps what is below those directories in
+//! The mount leases each directory that it creates, and during a streak of changes also each
+//! existing directory that it changes. It keeps their entries, and what it creates below them, in
 //! [`Subtrees`](subtrees::Subtrees), changes that copy, and queues each change for the node. Whatever
 //! the copy cannot answer, including every request that fails, is passed to the node after the
 //! queued changes that it depends on.
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::BoxStream;
-use nexus_fuse_engine::{Caller, MountedVolume, Name, RenameAcross, Volume, VolumeFile};
+use nexus_fuse_engine::{Caller, Coverage, MountedVolume, Name, RenameAcross, Volume, VolumeFile};
 use nexus_kernel::{Kind, Outcome, Result, Revision, Timestamp};
 use nexus_types::{
     At, Conflicts, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode,
@@ -28,13 +28,17 @@ mod lease;
 mod outbox;
 mod sender;
 mod state;
+mod streak;
 mod subtrees;
 
 use file::BehindFile;
 use state::Behind;
 use subtrees::{Deferred, Subtrees};
 
-/// A [`RemoteVolume`] that defers changes below the directories that it has created. The node gets
+/// A page of a listing comes from the node if the local copy lacks more attributes than this.
+const SINGLE_READS_MAX: usize = 2;
+
+/// A [`RemoteVolume`] that defers changes in the directories that it has leased. The node gets
 /// them in order, usually within milliseconds. If it refuses one, `fsync` reports that.
 ///
 /// Like the kernel, the caller must not use a directory while another call changes its entries.
@@ -67,6 +71,17 @@ impl WriteBehindVolume {
         names: &[Name<'_>],
         change: impl Future<Output = Result<T>> + Send,
     ) -> Result<T> {
+        self.change_names_to(names, change, |_| None).await
+    }
+
+    /// Works like [`change_names`](Self::change_names). If `target` finds in the result the file
+    /// that has the last name now, the other names are gone, and none is read again.
+    async fn change_names_to<T>(
+        &self,
+        names: &[Name<'_>],
+        change: impl Future<Output = Result<T>> + Send,
+        target: fn(&T) -> Option<&Stat>,
+    ) -> Result<T> {
         let (mut local, mut named) = (names.to_vec(), Vec::new());
         {
             let subtrees = &self.behind.state.lock().subtrees;
@@ -83,6 +98,13 @@ impl WriteBehindVolume {
         self.behind.drain().await;
         let changed = change.await;
         match &changed {
+            Ok(done) if let Some(file) = target(done) => {
+                let subtrees = &mut self.behind.state.lock().subtrees;
+                for name in &local {
+                    let entry = (names.last() == Some(name)).then_some((file.ino, file.kind));
+                    subtrees.set_entry(*name, entry, file.changed);
+                }
+            }
             Ok(_) => self.read_again(&local).await,
             Err(error) if error.outcome() == Outcome::Unknown => self.behind.end_lease(),
             Err(_) => {}
@@ -116,6 +138,7 @@ impl WriteBehindVolume {
     }
 
     async fn remove(&self, name: Name<'_>, directory: bool) -> Result<()> {
+        self.behind.before_change_in(name.0).await;
         self.keep_if_open(name).await;
         let remove = |subtrees: &mut Subtrees, now, _| subtrees.remove(name, directory, now);
         match (self.defer(name.0, remove).await, directory) {
@@ -123,6 +146,38 @@ impl WriteBehindVolume {
             (None, true) => self.change_names(&[name], self.remote.rmdir(name)).await,
             (None, false) => self.change_names(&[name], self.remote.unlink(name)).await,
         }
+    }
+
+    /// Renames a new directory on the node, from one leased directory to another, and keeps the leases.
+    async fn move_directory(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
+        self.behind.drain().await;
+        let renamed = self.remote.rename_on_node(from, to, replace).await;
+        let mut state = self.behind.state.lock();
+        let is_exact = match (&renamed, state.lease.now()) {
+            (Ok(_), Some(now)) => state.subtrees.follow_move(from, to, now).is_some(),
+            (Ok(_), None) => false,
+            (Err(error), _) => error.outcome() != Outcome::Unknown,
+        };
+        if !is_exact {
+            state.end_lease();
+        }
+        renamed.map(drop)
+    }
+
+    /// Returns a page of a directory from the local copy, unless its attributes take many calls.
+    fn local_page(
+        &self,
+        directory: Ino,
+        after: Option<&str>,
+        limit: usize,
+        details: bool,
+    ) -> Option<Vec<DirEntry>> {
+        let state = self.behind.current();
+        let page = state.subtrees.page(directory, after, limit)?;
+        let unknown = page
+            .iter()
+            .filter(|it| state.subtrees.stat(it.ino).is_none());
+        (!details || unknown.count() <= SINGLE_READS_MAX).then_some(page)
     }
 
     /// Opens a new file on the node if it is about to lose its name, so that the node keeps it.
@@ -148,6 +203,15 @@ impl WriteBehindVolume {
             false => Ok(stat),
         }
     }
+}
+
+fn regular(stat: &Stat) -> Option<&Stat> {
+    (stat.kind == FileKind::File && stat.special.is_none()).then_some(stat)
+}
+
+/// Returns a renamed file if it has one name. If both names lead to the same file, both stay.
+fn sole_name(moved: &Option<Stat>) -> Option<&Stat> {
+    regular(moved.as_ref()?).filter(|moved| moved.links == 1)
 }
 
 #[nexus_macros::forward(self.remote)]
@@ -176,7 +240,7 @@ impl Volume for WriteBehindVolume {
 
     async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
         let local = {
-            let subtrees = &self.behind.state.lock().subtrees;
+            let subtrees = &self.behind.current().subtrees;
             // The node refuses a name that is too long with another error.
             let is_local = subtrees.has_directory(name.0) && name.1.len() <= NAME_BYTES_MAX;
             is_local.then(|| subtrees.entry(name))
@@ -186,13 +250,24 @@ impl Volume for WriteBehindVolume {
             Some(None) => Err(missing(name.1)),
             None => {
                 self.behind.settle(name.0).await;
-                self.with_deferred(self.remote.lookup(name).await?).await
+                let was_sending = self.behind.state.lock().is_sending;
+                let stat = self.remote.lookup(name).await?;
+                // The removal of another of its names may have overtaken the lookup.
+                match was_sending && stat.links > 1 {
+                    true => self.getattr(stat.ino).await,
+                    false => self.with_deferred(stat).await,
+                }
             }
         }
     }
 
+    async fn coverage(&self, name: Name<'_>) -> Option<Coverage> {
+        let local = self.behind.current().coverage(name);
+        local.or_else(|| self.remote.cache().coverage(name))
+    }
+
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        let local = self.behind.state.lock().subtrees.stat(ino).cloned();
+        let local = self.behind.current().subtrees.stat(ino).cloned();
         match local {
             Some(stat) => Ok(stat),
             None => self.stored_attributes(ino).await,
@@ -216,15 +291,20 @@ impl Volume for WriteBehindVolume {
         }
         self.behind.hand_over(ino).await;
         self.behind.drain().await;
-        self.remote.setattr(ino, set).await
+        self.behind
+            .on_node(ino, self.remote.setattr(ino, set))
+            .await
     }
 
     async fn make(&self, at: Name<'_>, new: NewInode) -> Result<Stat> {
+        self.behind.before_change_in(at.0).await;
         let make = |subtrees: &mut Subtrees, now, ino| subtrees.make(at, ino, &new, now);
         if let Some(stat) = self.defer(at.0, make).await.and_then(|done| done.stat) {
             return Ok(stat);
         }
-        let stat = self.change_names(&[at], self.remote.make(at, new)).await?;
+        // A directory lease would not show the deferred changes.
+        let make = self.remote.make_on_node(at, &new, false);
+        let stat = self.change_names(&[at], make).await?;
         if stat.is_dir() {
             self.behind.try_lease(&stat).await;
         }
@@ -240,6 +320,10 @@ impl Volume for WriteBehindVolume {
     }
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
+        self.behind.before_change_in(from.0).await;
+        if to.0 != from.0 {
+            self.behind.before_change_in(to.0).await;
+        }
         let moved = self.behind.state.lock().subtrees.entry(from);
         self.flush_draft(moved.map(|(ino, _)| ino)).await?;
         self.keep_if_open(to).await;
@@ -247,8 +331,22 @@ impl Volume for WriteBehindVolume {
         if self.defer(from.0, rename).await.is_some() {
             return Ok(());
         }
-        let rename = self.remote.rename(from, to, replace);
-        self.change_names(&[from, to], rename).await
+        if self.behind.current().subtrees.can_follow_move(from, to) {
+            return self.move_directory(from, to, replace).await;
+        }
+        let rename = self.remote.rename_on_node(from, to, replace);
+        let renamed = self.change_names_to(&[from, to], rename, sole_name).await;
+        // The node has granted the lease on an existing directory for the path that it had.
+        let mut state = self.behind.state.lock();
+        let may_move_existing = match &renamed {
+            Ok(Some(moved)) => moved.is_dir() && !state.subtrees.is_new_throughout(moved.ino),
+            Ok(None) => true,
+            Err(error) => error.outcome() == Outcome::Unknown,
+        };
+        if may_move_existing && state.subtrees.has_adopted() {
+            state.end_lease();
+        }
+        renamed.map(drop)
     }
 
     async fn rename_across(&self, name: Name<'_>, rename: &RenameAcross) -> Result<Option<Ino>> {
@@ -260,7 +358,8 @@ impl Volume for WriteBehindVolume {
 
     async fn link(&self, ino: Ino, to: Name<'_>) -> Result<Stat> {
         self.behind.hand_over(ino).await;
-        self.change_names(&[to], self.remote.link(ino, to)).await
+        let link = self.behind.on_node(ino, self.remote.link(ino, to));
+        self.change_names_to(&[to], link, regular).await
     }
 
     async fn readdir(
@@ -270,13 +369,7 @@ impl Volume for WriteBehindVolume {
         limit: usize,
         details: bool,
     ) -> Result<Vec<DirEntry>> {
-        let local = self
-            .behind
-            .state
-            .lock()
-            .subtrees
-            .page(directory, after, limit);
-        let mut entries = match local {
+        let mut entries = match self.local_page(directory, after, limit, details) {
             Some(entries) => entries,
             None => {
                 self.behind.settle(directory).await;
@@ -338,7 +431,8 @@ impl Volume for WriteBehindVolume {
     ) -> Result<()> {
         self.behind.hand_over(ino).await;
         self.behind.drain().await;
-        self.remote.set_metadata_value(ino, key, value, must).await
+        let set = self.remote.set_metadata_value(ino, key, value, must);
+        self.behind.on_node(ino, set).await
     }
 
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
@@ -352,11 +446,20 @@ impl Volume for WriteBehindVolume {
         if let Some(draft) = self.behind.begin_draft(&self.remote, ino, may_draft) {
             return Ok(Arc::new(BehindFile::of_draft(behind, draft)));
         }
-        match writes || truncate {
-            true => self.behind.hand_over(ino).await,
-            false => self.behind.settle(ino).await,
+        if mode == OpenMode::ReadWrite
+            && let Some(draft) = self.behind.draft(ino)
+            && draft.share_if_empty().await
+        {
+            return Ok(Arc::new(BehindFile::of_draft(behind, draft)));
         }
-        let file = self.remote.open(ino, mode, truncate).await?;
+        let file = if writes || truncate {
+            self.behind.hand_over(ino).await;
+            let open = self.remote.open(ino, mode, truncate);
+            self.behind.on_node(ino, open).await?
+        } else {
+            self.behind.settle(ino).await;
+            self.remote.open(ino, mode, truncate).await?
+        };
         Ok(Arc::new(
             BehindFile::on_node(behind, file, writes).truncated(truncate),
         ))

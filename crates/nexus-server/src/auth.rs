@@ -429,7 +429,9 @@ fn fences(headers: &HeaderMap) -> Result<Vec<Fence>> {
 
 /// Returns the value of a header that holds a name or an id. An empty value counts as absent.
 pub fn named<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a str>> {
-    let Some(value) = headers.get(name) else {
+    // Most of these headers are absent, and comparing a few names is cheaper than hashing one.
+    let mut all = headers.iter();
+    let Some((_, value)) = all.find(|(sent, _)| sent.as_str().eq_ignore_ascii_case(name)) else {
         return Ok(None);
     };
     match value.to_str() {

@@ -11,7 +11,8 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop;
 
-const WRITE_BYTES_MAX: usize = 256 << 10;
+/// An HTTP/2 frame of 256 KiB fits with the headers before it, and so takes one system call.
+const WRITE_BYTES_MAX: usize = 260 << 10;
 /// Writing this many bytes counts as one operation, so the largest write ends the task's turn.
 const BYTES_PER_OPERATION: usize = WRITE_BYTES_MAX / 128;
 

@@ -1,6 +1,9 @@
 //! The gRPC front end, which serves the services defined in `proto/nexus/v1` and converts errors to
 //! gRPC statuses.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Extension;
@@ -9,7 +12,7 @@ use axum::routing::any;
 use futures::FutureExt;
 use futures::stream::BoxStream;
 use http_body_util::BodyExt;
-use nexus_app::encoded::Served;
+use nexus_app::encoded::{Served, catalog};
 use nexus_kernel::{Error, Outcome, Result};
 use nexus_proto::Encoded;
 use nexus_proto::v1::{ErrorDetail, Fact};
@@ -78,6 +81,25 @@ pub(crate) fn router(table: &'static [Served]) -> Router {
     };
     let layer = ServiceBuilder::new().map_request(failing_when_cancelled);
     router.layer(layer.map_response(too_large_by_kind))
+}
+
+/// Returns the operation of the table that a path names.
+pub(crate) fn served_at(path: &str) -> Option<&'static Served> {
+    static BY_METHOD: LazyLock<HashMap<&'static str, &'static Served>> = LazyLock::new(|| {
+        let methods = catalog().iter().filter(|it| !it.row.method.is_empty());
+        methods.map(|served| (served.row.method, served)).collect()
+    });
+    BY_METHOD.get(path.strip_prefix("/nexus.v1.")?).copied()
+}
+
+/// Serves an operation of the table as its route in [`router`] does.
+pub(crate) async fn answer(
+    shared: Shared,
+    served: &'static Served,
+    request: http::Request<Body>,
+) -> AnyResponse {
+    let request = failing_when_cancelled(request);
+    too_large_by_kind(operations::answer(shared, served, request).await)
 }
 
 /// Turns a cancelled request stream into an error. tonic treats cancellation as a normal end of the

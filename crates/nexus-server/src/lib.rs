@@ -40,6 +40,7 @@ mod read_barrier;
 mod recheck;
 mod refusal;
 mod replicas;
+mod repolling;
 mod request_body;
 mod request_class;
 mod request_headers;
@@ -94,6 +95,7 @@ pub mod for_tests {
     pub use crate::handshake_timeout::{HandshakeTimeout, PREFACE};
     pub use crate::mcp::in_time;
     pub use crate::mcp::surrogates::replaced;
+    pub use crate::repolling::repolling;
     pub use crate::rest::conditions::{if_match, not_modified, precondition, range_applies};
     pub use crate::rest::events::parse_wait;
     pub use crate::rest::ndjson::ndjson;

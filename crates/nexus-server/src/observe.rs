@@ -130,7 +130,9 @@ fn operation(protocol: Protocol, request: &Request) -> Cow<'static, str> {
     match protocol {
         Protocol::Grpc => match route.and_then(|route| grpc::operation(route.as_str())) {
             Some(method) => method.to_owned().into(),
-            None => "unknown".into(),
+            None => grpc::served_at(path)
+                .map_or("unknown", |it| it.row.method)
+                .into(),
         },
         Protocol::JsonRpc => rpc::operation(path).into(),
         Protocol::S3 => {

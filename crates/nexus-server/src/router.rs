@@ -7,6 +7,7 @@ use axum::extract::{Extension, Request};
 use axum::handler::Handler;
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Redirect, Response};
+use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use http::header::{ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_TYPE};
 use http::{Extensions, HeaderMap, Method, StatusCode};
@@ -21,7 +22,7 @@ use crate::rest::Problem;
 use crate::shared::Shared;
 use crate::{App, Services, s3, s3_request};
 use crate::{authzen, browsers, console, cross_origin, grpc, health, mcp, oauth, rest, rpc};
-use nexus_app::encoded::catalog;
+use nexus_app::encoded::{Served, catalog};
 
 /// Returns a router that serves all protocols for `app`.
 ///
@@ -43,14 +44,37 @@ pub(crate) async fn route(zone: Shared, mut request: Request) -> Response {
     }
     static CROSS_ORIGIN: LazyLock<Router> =
         LazyLock::new(|| ROUTES.clone().layer(from_fn(cross_origin::allow)));
-    let router =
-        match zone.services.origins.is_empty() && !cross_origin::is_allowed(&zone, &request) {
-            true => ROUTES.clone(),
-            false => CROSS_ORIGIN.clone(),
-        };
+    let is_plain = zone.services.origins.is_empty() && !cross_origin::is_allowed(&zone, &request);
+    if is_plain
+        && request.method() == Method::POST
+        && let Some(served) = grpc::served_at(request.uri().path())
+    {
+        return route_grpc(zone, served, request).await;
+    }
+    let router = match is_plain {
+        true => ROUTES.clone(),
+        false => CROSS_ORIGIN.clone(),
+    };
     request.extensions_mut().insert(zone);
     let Ok(response) = router.oneshot(request).await;
     response
+}
+
+/// Takes a gRPC call through the steps of [`with_key`] without the router, whose layers would each
+/// be cloned and allocate a future.
+fn route_grpc(
+    zone: Shared,
+    served: &'static Served,
+    request: Request,
+) -> BoxFuture<'static, Response> {
+    Box::pin(async move {
+        let own = zone.clone();
+        let handle = move |request: Request| grpc::answer(own, served, request).boxed();
+        observe(&zone, request, |request| {
+            require_key(&zone, request, handle)
+        })
+        .await
+    })
 }
 
 async fn route_s3(zone: Shared, mut request: Request) -> Response {

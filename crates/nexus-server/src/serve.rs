@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::connection::{accept, builder, client_io};
 use crate::front::dispatch;
 use crate::protocol::Protocol;
+use crate::repolling::repolling;
 use crate::request_body::complete_or_failing;
 use crate::shared::{Shared, node_of};
 use crate::tls;
@@ -88,7 +89,7 @@ pub(crate) async fn serve_all(
             () = &mut shutdown => break,
         };
         let Some(stream) = stream else { break };
-        let connection = Arc::clone(&port).serve(stream, connections.watcher());
+        let connection = repolling(Arc::clone(&port).serve(stream, connections.watcher()));
         let cut_off = cut_off.clone();
         tokio::spawn(async move {
             if let Some(Err(error)) = cut_off.run_until_cancelled(connection).await {

@@ -17,11 +17,17 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::lease_holders::{Bans, HolderId};
 
+mod order;
 #[cfg(test)]
 mod tests;
 
-/// How long a lease lasts, and how long a holder's call waits for a recall.
+use order::{CommitOrder, Ticket};
+
+/// How long a lease lasts.
 const TERM: Duration = Duration::from_secs(5);
+/// How long a holder's call waits for a recall. A holder trusts its cache only for
+/// [`RECALL_TIMEOUT`] from the start of its last answered call, so two calls must fit in that time.
+const HEARTBEAT: Duration = Duration::from_millis(250);
 /// How long a commit waits for a holder. A holder that takes longer loses all its leases.
 const RECALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long no lease is granted after a change of permissions has been recalled. The authorizer
@@ -38,6 +44,7 @@ const SHARE_OF_A_KEY: usize = 4;
 #[derive(Default)]
 pub struct DirectoryLeases {
     holders: Mutex<Vec<Holder>>,
+    order: CommitOrder,
     bans: Bans,
     /// No lease is granted before this time.
     closed_until: Mutex<Option<Instant>>,
@@ -73,6 +80,9 @@ struct Holder {
     above: HashMap<u64, Instant>,
     /// When the last lease ends.
     ends: Instant,
+    /// When the holder last called. It does not use its cache from [`RECALL_TIMEOUT`] after that
+    /// until it has applied its recalls, so no commit need wait for it then.
+    heard: Instant,
     /// When the leases that have ended were last removed from `covered`.
     swept: Instant,
     /// The unconfirmed recalls of inodes, with their sequence numbers. `None` stands for all inodes.
@@ -115,6 +125,7 @@ impl DirectoryLeases {
             .above
             .extend(above.iter().map(|ino| (*ino, now + TERM)));
         holder.ends = now + TERM;
+        holder.heard = holder.heard.max(now);
         holder
             .covered
             .extend(inos.iter().map(|ino| (*ino, now + TERM)));
@@ -122,7 +133,7 @@ impl DirectoryLeases {
     }
 
     /// Confirms the caller's recalls up to a sequence number, and waits for the next one. The
-    /// result is empty if none comes within the term of a lease.
+    /// result is empty if none comes within a quarter of a second.
     ///
     /// # Errors
     ///
@@ -135,7 +146,7 @@ impl DirectoryLeases {
         let (mut newest, confirmed) =
             self.with_holder(context, |holder| holder.confirm(confirmed))?;
         let gone = scopeguard::guard(newest.clone(), |newest| drop(self.end(&newest)));
-        _ = timeout(TERM, newest.wait_for(|newest| *newest > confirmed)).await;
+        _ = timeout(HEARTBEAT, newest.wait_for(|newest| *newest > confirmed)).await;
         scopeguard::ScopeGuard::into_inner(gone);
         self.with_holder(context, |holder| {
             if !holder.newest.subscribe().same_channel(&newest) {
@@ -145,13 +156,47 @@ impl DirectoryLeases {
         })
     }
 
+    /// Returns whether another client may have cached a directory, or anything below it.
+    pub fn is_cached_by_others(&self, context: &Context, directory: u64) -> bool {
+        let (now, holders) = (Instant::now(), self.holders.lock());
+        let lasts = |ends: &Instant| *ends > now;
+        let mut others = holders
+            .iter()
+            .filter(|it| !it.id.is(context) && lasts(&it.ends));
+        others.any(|holder| {
+            holder.covered.get(&directory).is_some_and(lasts)
+                || holder.above.get(&directory).is_some_and(lasts)
+                || holder.recalled.contains_key(&Some(directory))
+                || holder.recalled.contains_key(&None)
+        })
+    }
+
+    /// Waits up to a second for the commits that other clients have sent. Returns whether they have
+    /// all ended.
+    pub async fn await_sent_commits(&self, context: &Context) -> bool {
+        let number = self.order.enter(context).number;
+        let earlier = self.order.await_earlier(context, number);
+        timeout(RECALL_TIMEOUT, earlier).await.is_ok()
+    }
+
     /// Returns whether there are no leases, in which case a commit need not [recall](Self::recall).
     pub(crate) fn is_empty(&self) -> bool {
         self.holders.lock().is_empty()
     }
 
+    /// Notes that a commit is about to be sent.
+    pub(crate) fn begin_commit(&self, author: &Context) -> Ticket {
+        self.order.enter(author)
+    }
+
     /// Recalls what a commit has changed from all holders but its author, and waits for them.
     pub(crate) async fn recall(&self, author: &Context, changed: &Changed) {
+        self.end_commit(self.begin_commit(author), author, changed)
+            .await;
+    }
+
+    /// Works like [`recall`](Self::recall), for a commit that has been applied.
+    pub(crate) async fn end_commit(&self, ticket: Ticket, author: &Context, changed: &Changed) {
         let deadline = Instant::now() + RECALL_TIMEOUT;
         let close_until = |until: Instant| {
             if changed.permissions {
@@ -159,7 +204,9 @@ impl DirectoryLeases {
             }
         };
         close_until(deadline);
-        for (newest, mut confirmed, sequence) in self.begin_recall(author, changed) {
+        let (waits, number) = (self.begin_recall(author, changed), ticket.number);
+        drop(ticket);
+        for (newest, mut confirmed, sequence) in waits {
             let confirmation = confirmed.wait_for(|confirmed| *confirmed >= sequence);
             let is_late = timeout_at(deadline, confirmation).await.is_err();
             if is_late && let Some(holder) = self.end(&newest) {
@@ -170,6 +217,27 @@ impl DirectoryLeases {
             }
         }
         close_until(Instant::now());
+        // If the author is late, the commits that recalled its leases end them.
+        _ = timeout_at(deadline, self.await_own_recalls(author, number)).await;
+    }
+
+    /// Waits until a holder has dropped what the commits before its own have changed. A program can
+    /// create a lock file as soon as another client's rename has freed the name, before that rename
+    /// has returned. It must then see the renamed file.
+    async fn await_own_recalls(&self, author: &Context, number: u64) {
+        let is_holder = self.holders.lock().iter().any(|it| it.id.is(author));
+        if !is_holder {
+            return;
+        }
+        self.order.await_earlier(author, number).await;
+        let recalls = self.with_holder(author, |holder| {
+            let newest = *holder.newest.borrow();
+            (newest, holder.confirmed.subscribe())
+        });
+        if let Ok((newest, mut confirmed)) = recalls {
+            // An error means that the leases have ended.
+            _ = confirmed.wait_for(|confirmed| *confirmed >= newest).await;
+        }
     }
 
     fn begin_recall(
@@ -183,7 +251,9 @@ impl DirectoryLeases {
         for holder in holders.iter_mut() {
             if holder.id.is(author) {
                 holder.cover_entries(&changed.entries);
-            } else if let Some(sequence) = holder.recall(changed, now) {
+            } else if let Some(sequence) = holder.recall(changed, now)
+                && now < holder.heard + RECALL_TIMEOUT
+            {
                 waits.push((
                     holder.newest.subscribe(),
                     holder.confirmed.subscribe(),
@@ -226,6 +296,7 @@ impl Holder {
             above: HashMap::new(),
             first,
             ends: now,
+            heard: now,
             swept: now,
             recalled: HashMap::new(),
             newest: watch::Sender::new(first),
@@ -278,6 +349,7 @@ impl Holder {
         self.confirmed.send_replace(confirmed);
         self.recalled.retain(|_, recall| *recall > confirmed);
         let now = Instant::now();
+        self.heard = now;
         if now >= self.swept + TERM {
             self.covered.retain(|_, ends| *ends > now);
             self.above.retain(|_, ends| *ends > now);

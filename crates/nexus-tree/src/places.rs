@@ -48,6 +48,18 @@ impl View<'_> {
         ino: u64,
         directory: u64,
     ) -> Result<Option<(String, Vec<u64>)>> {
+        let cached = self.cached_path_of(ino);
+        if let Some(found) = cached.filter(|(_, chain)| chain.contains(&directory)) {
+            return Ok(Some(found));
+        }
+        Box::pin(self.read_path_within(ino, directory)).await
+    }
+
+    async fn read_path_within(
+        &self,
+        ino: u64,
+        directory: u64,
+    ) -> Result<Option<(String, Vec<u64>)>> {
         let is_within = |(_, chain): &(String, Vec<u64>)| chain.contains(&directory);
         let Some(inode) = self.inode(ino).await? else {
             return Ok(None);

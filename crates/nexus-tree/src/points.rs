@@ -19,6 +19,20 @@ impl Tree {
     pub async fn view(&self, at: At) -> Result<View<'_>> {
         let at = match at {
             At::Latest => None,
+            at => Box::pin(self.revision_to_view(at)).await?,
+        };
+        Ok(View {
+            tree: self,
+            at,
+            fresh: false,
+            overlay: None,
+        })
+    }
+
+    /// Returns the revision that a view of `at` reads, or `None` for the latest.
+    async fn revision_to_view(&self, at: At) -> Result<Option<Revision>> {
+        Ok(match at {
+            At::Latest => None,
             At::AtLeast(revision) => {
                 self.check_reached(revision).await?;
                 None
@@ -35,12 +49,6 @@ impl Tree {
             }
             At::Operation(revision) => Some(self.operation(revision).await?),
             At::Snapshot(name) => Some(self.snapshot_revision(&name).await?),
-        };
-        Ok(View {
-            tree: self,
-            at,
-            fresh: false,
-            overlay: None,
         })
     }
 

@@ -42,6 +42,8 @@ struct Holder {
     id: HolderId,
     /// The directories at the top of the leased subtrees.
     tops: HashSet<u64>,
+    /// The directories above those tops that existed before their lease.
+    above: HashSet<u64>,
     ends: Instant,
     /// When the leases were recalled. The channel closes when they end.
     recalled: watch::Sender<Option<Instant>>,
@@ -68,6 +70,32 @@ impl SubtreeLeases {
         })
     }
 
+    /// Extends the caller's leases to moves of the directories on a path. Returns false unless the
+    /// caller holds the last of them.
+    pub fn cover_moves(&self, context: &Context, chain: &[u64]) -> bool {
+        self.with_holders(|holders| {
+            let own = holders.iter_mut().find(|holder| holder.id.is(context));
+            let own = own.filter(|it| chain.last().is_some_and(|top| it.tops.contains(top)));
+            let Some(own) = own else {
+                return false;
+            };
+            own.above.extend(chain);
+            true
+        })
+    }
+
+    /// Returns one leased inode of each other client that holds one of `inos`, or a directory below
+    /// one of `moved`.
+    pub fn in_the_way(&self, context: &Context, inos: &[u64], moved: &[u64]) -> Vec<u64> {
+        self.with_holders(|holders| {
+            let others = holders.iter().filter(|holder| !holder.id.is(context));
+            others
+                .filter(|it| it.holds_any(inos) || moved.iter().any(|ino| it.above.contains(ino)))
+                .filter_map(|holder| holder.tops.iter().next().copied())
+                .collect()
+        })
+    }
+
     /// Takes back a lease that the caller was not told of.
     pub fn withdraw(&self, context: &Context, top: u64) {
         self.with_holders(|holders| {
@@ -88,8 +116,7 @@ impl SubtreeLeases {
     /// and waits until they have ended.
     pub async fn recall(&self, context: &Context, inos: Option<&[u64]>) {
         let is_affected = |holder: &&mut Holder| {
-            let holds = |ino| holder.tops.contains(ino);
-            !holder.id.is(context) && inos.is_none_or(|inos| inos.iter().any(holds))
+            !holder.id.is(context) && inos.is_none_or(|inos| holder.holds_any(inos))
         };
         let waits: Vec<_> = self.with_holders(|holders| {
             let affected = holders.iter_mut().filter(is_affected);
@@ -178,9 +205,14 @@ impl Holder {
         Self {
             id,
             tops: HashSet::new(),
+            above: HashSet::new(),
             ends: Instant::now() + TERM,
             recalled: watch::Sender::new(None),
         }
+    }
+
+    fn holds_any(&self, inos: &[u64]) -> bool {
+        inos.iter().any(|ino| self.tops.contains(ino))
     }
 
     /// Recalls the leases. Returns the channel that closes when they end, and their latest end.

@@ -17,6 +17,8 @@ pub use crate::keys::next_key;
 use crate::records::{self, DentryRecord, Ended};
 use crate::tree::Tree;
 
+mod cached;
+
 /// The minimum number of superseded dentries that a historical listing reads at a time.
 const PAST_ROWS_MIN: usize = 100;
 
@@ -83,6 +85,13 @@ impl<'a> View<'a> {
 
     /// Returns the dentry of a name.
     pub async fn dentry(&self, parent: u64, name: &str) -> Result<CachedDentry> {
+        if let Some(hit) = self.cached_dentry(parent, name) {
+            return Ok(hit);
+        }
+        Box::pin(self.read_dentry(parent, name)).await
+    }
+
+    async fn read_dentry(&self, parent: u64, name: &str) -> Result<CachedDentry> {
         let Some(at) = self.at else {
             let found = self.latest_dentry(parent, name).await?;
             return match self.overlay.filter(|_| found.is_none()) {
@@ -127,6 +136,13 @@ impl<'a> View<'a> {
 
     /// Returns an inode.
     pub async fn inode(&self, ino: u64) -> Result<Option<Arc<CachedInode>>> {
+        if let Some(hit) = self.cached_inode(ino) {
+            return Ok(Some(hit));
+        }
+        Box::pin(self.read_inode(ino)).await
+    }
+
+    async fn read_inode(&self, ino: u64) -> Result<Option<Arc<CachedInode>>> {
         let Some(at) = self.at else {
             let found = self.latest_inode(ino).await?;
             return match (self.overlay, found) {

@@ -149,6 +149,30 @@ impl Stat {
     pub fn is_dir(&self) -> bool {
         self.kind == FileKind::Directory
     }
+
+    /// Returns the attributes after a change of mode, owner or times at the time `changed`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_attributes(self, set: &SetAttributes, changed: Timestamp) -> Self {
+        Self {
+            mode: set.mode.map_or(self.mode, |mode| mode & 0o7777),
+            uid: set.uid.unwrap_or(self.uid),
+            gid: set.gid.unwrap_or(self.gid),
+            accessed: set.accessed.unwrap_or(self.accessed),
+            modified: set.modified.unwrap_or(self.modified),
+            changed: self.changed.max(changed),
+            ..self
+        }
+    }
+
+    /// Returns whether a change may close the file to somebody. Other mounts must see that at once.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_restricted_by(&self, set: &SetAttributes) -> bool {
+        const GROUP_BITS: u32 = 0o070;
+        set.mode.is_some_and(|mode| self.mode & !mode != 0)
+            || set.gid.is_some_and(|gid| gid != self.gid) && self.mode & GROUP_BITS != 0
+    }
 }
 
 /// An open file: its attributes and a stream of the requested bytes.

@@ -114,7 +114,7 @@ async fn main() -> Result<()> {
         return stores::serve().await;
     }
     if let Some(directory) = &args.serve_memory {
-        return mount::serve_memory(directory);
+        return nexus_peers::memory::serve(directory);
     }
     if let Some(verb) = &args.work {
         return runs::work(verb);

@@ -3,7 +3,6 @@
 
 mod figures;
 mod large;
-mod memory;
 mod remote;
 mod small;
 pub(crate) mod subjects;
@@ -14,7 +13,6 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
-pub(crate) use memory::serve as serve_memory;
 pub(crate) use trees::peak_mib;
 
 use crate::report::Report;

@@ -115,6 +115,8 @@ def test_browsers_reach_a_bucket_in_the_host_name(server: Node, version: str) ->
     ("host", "remembered"),
     [
         ("nexus", None),
+        ("nexus.localhost", None),
+        ("store.public.test", None),
         ("nexus.other.test", None),
         ("nexus", "127.0.0.1"),
         ("public.test", "127.0.0.1"),
@@ -157,44 +159,103 @@ def test_a_credential_knows_the_name_at_which_it_was_created(server: Node, host:
         assert read(connect(server, credential, name, "path"), "reports", "q1.csv") == b"the report"
 
 
-def test_a_credential_keeps_the_names_under_which_it_was_used(server: Node) -> None:
-    credential, hosts = without_host(server), ["nexus.other.test", "unrelated.example", "nexus"]
+def test_a_first_request_for_a_missing_bucket_damages_nothing(server: Node) -> None:
+    for directory in ["/empty", "/written/folder"]:
+        server.nexus("mkdir", directory)
+    credential = without_host(server)
+    report, tags = {"Bucket": "missing", "Key": "reports/q1.csv"}, {"TagSet": [{"Key": "a", "Value": "b"}]}
+    server.nexus("write", "/written/source", "lost")
+    attempts = [
+        lambda s3: s3.put_object(**report, Body=b"lost"),
+        lambda s3: s3.put_object(**report, Body=b"lost", ContentDisposition="attachment; filename=é"),
+        lambda s3: s3.put_object(Bucket="missing", Key="written/folder", Body=b"lost"),
+        lambda s3: s3.copy_object(**report, CopySource="written/source"),
+        lambda s3: s3.create_multipart_upload(**report),
+        lambda s3: s3.put_object_tagging(**report, Tagging=tags),
+        lambda s3: s3.delete_object(**report),
+        # In path style, these are requests for a bucket.
+        lambda s3: s3.put_object_tagging(Bucket="missing", Key="empty", Tagging=tags),
+        lambda s3: s3.delete_object(Bucket="missing", Key="empty"),
+        lambda s3: keys(s3, "missing"),
+    ]
+    for restarts in [True, False]:
+        s3 = connect(server, credential, "nexus.other.test", "virtual")
+        for attempt in attempts:
+            with refused("InvalidRequest"):
+                attempt(s3)
+        # This looks like HeadBucket, and must not make the name an endpoint.
+        s3.head_object(Bucket="missing", Key="reports")
+        if restarts:
+            server.kill()
+            server.start()
+    assert server.s3().get_object_tagging(Bucket="reports", Key="q1.csv")["TagSet"] == []
+    assert keys(server.s3(), "empty") == []
+
+
+def test_an_upload_at_a_new_name_does_not_replace_a_later_object(server: Node) -> None:
+    s3, name = client(server, "nexus.other.test", "path", None), {"Bucket": "written", "Key": "raced"}
+    upload = name | {"UploadId": s3.create_multipart_upload(**name)["UploadId"]}
+    part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"lost")["ETag"]}
+    server.nexus("write", "/written/raced", "kept")
+    with refused("InvalidRequest"):
+        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+    assert server.rest("GET", "files/written/raced").text == "kept"
+
+
+def test_a_client_with_the_bucket_in_the_path_overwrites_after_a_listing(server: Node) -> None:
+    credential, hosts = without_host(server), ["nexus.other.test", "nexus.localhost"]
     for host in hosts:
-        connect(server, credential, host, "path").put_object(Bucket="written", Key=host, Body=host)
-        assert server.rest("GET", f"files/written/{host}").text == host
-        check_buckets_are_in_the_host_name(server, credential, host)
+        s3, name = connect(server, credential, host, "path"), {"Bucket": "written", "Key": host}
+        s3.delete_object(**name)
+        s3.put_object(**name, Body=b"first")
+        with refused("InvalidRequest"):
+            s3.put_object(**name, Body=b"lost")
+        with refused("PreconditionFailed"):
+            s3.put_object(**name, Body=b"lost", IfNoneMatch="*")
+        assert read(s3, "written", host) == b"first"
+        assert host in keys(s3, "written")
+        s3.put_object(**name, Body=b"second")
+        assert server.rest("GET", f"files/written/{host}").text == "second"
     server.kill()
     server.start()
     for host in hosts:
+        connect(server, credential, host, "path").delete_object(Bucket="written", Key=host)
+        assert server.rest("GET", f"files/written/{host}").status_code == 404
         check_buckets_are_in_the_host_name(server, credential, host)
-        assert read(connect(server, credential, host, "path"), "written", host) == host.encode()
 
 
-def test_a_key_that_only_reads_takes_a_name(server: Node) -> None:
+def test_a_name_without_a_dot_needs_no_proof(server: Node) -> None:
+    credential = without_host(server)
+    assert read(connect(server, credential, "nexus", "path"), "reports", "q1.csv") == b"the report"
+    check_buckets_are_in_the_host_name(server, credential, "nexus")
+
+
+def test_a_key_that_only_reads_proves_a_name_that_begins_with_a_bucket(server: Node) -> None:
     credential = without_host(server, server.nexus("delegate", "agent:reader", "read", "/", "--for", "2h"))
-    assert read(connect(server, credential, "other.test", "path"), "reports", "q1.csv") == b"the report"
-    assert read(connect(server, credential, "other.test", "virtual"), "reports", "q1.csv") == b"the report"
+    assert keys(connect(server, credential, "uploads.test", "path"), "reports") == ["q1.csv"]
+    for style in ["path", "virtual"]:
+        assert read(connect(server, credential, "uploads.test", style), "reports", "q1.csv") == b"the report"
 
 
-def test_a_refused_request_adds_no_name(server: Node) -> None:
+def test_a_wrong_signature_adds_no_name(server: Node) -> None:
     credential = without_host(server)
     mistyped = credential | {"secret_access_key": "mistyped"}
     with refused("SignatureDoesNotMatch"):
-        read(connect(server, mistyped, "other.test", "path"), "reports", "q1.csv")
-    # Each of these would be served if an earlier request had added its name.
-    for _ in range(2):
-        with refused("InvalidRequest"):
-            connect(server, credential, "other.test", "virtual").delete_object(Bucket="uploads", Key="reports/q1.csv")
+        keys(connect(server, mistyped, "other.test", "path"), "reports")
+    with refused("InvalidRequest"):
+        keys(connect(server, credential, "other.test", "virtual"), "reports")
 
 
 def test_a_credential_has_at_most_16_names(server: Node) -> None:
     credential = without_host(server, at="name0.test")
 
-    def get(host: str) -> Any:
-        target = "/reports/q1.csv"
+    def get(host: str, target: str) -> Any:
         return code(server.send("GET", target, server.signed(credential, "GET", target, {"Host": host})))
 
-    assert [get(f"name{it}.test") for it in [*range(17), 15]] == [200] * 16 + ["InvalidRequest", 200]
+    # These are among the first requests of aws, s3cmd and rclone.
+    proofs = ["/reports?list-type=2", "/reports/?location", "/reports?max-keys=1000"]
+    assert [get(f"name{it}.test", proofs[it % 3]) for it in range(17)] == [200] * 17
+    assert [get(f"reports.name{it}.test", "/q1.csv") for it in range(17)] == [200] * 16 + ["InvalidRequest"]
 
 
 def test_a_credential_takes_only_a_host(server: Node) -> None:

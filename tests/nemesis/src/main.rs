@@ -26,6 +26,7 @@ mod history;
 mod http;
 mod install;
 mod load;
+mod mounts;
 mod network;
 mod report;
 mod scale;
@@ -95,6 +96,8 @@ enum Command {
     Sites(distance::Options),
     /// Let two sites of an eventual zone work apart through FUSE and MCP, and check how they heal.
     Apart(apart::Options),
+    /// Check that several mounts see each other's changes, while one is paused or killed.
+    Mounts(mounts::Options),
 }
 
 impl Arguments {
@@ -203,6 +206,7 @@ fn run_enclosed(
             let nodes = arguments.nodes.map_or(1, usize::from);
             return conclude("apart", apart::run(&setup.program, nodes, options));
         }
+        Command::Mounts(options) => return conclude("mounts", mounts::run(setup, nodes, options)),
         Command::Scale(options) => {
             let measured = scale::run(&setup.program, servers.as_ref(), options);
             return conclude("scale", measured.map(|()| true));

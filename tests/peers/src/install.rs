@@ -5,17 +5,21 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::options::Group;
+use crate::options::{Group, Subject, Work};
 use crate::process::output;
+use crate::projects::{NPM, UV};
 use crate::site::Site;
 
 /// The packages from conda-forge.
-const PACKAGES: [&str; 5] = [
+const PACKAGES: [&str; 8] = [
     "etcd=3.4.16",
     "minio-server=2025.01.20.14.49.07",
+    "nodejs=24.16.0",
+    "python=3.13.16",
     "redis-server=8.8.0",
     "restic=0.18.1",
     "sqlite=3.53.4",
+    "uv=0.12.21",
 ];
 
 /// Neither conda-forge nor Debian has JuiceFS, and its makers do not publish it on PyPI.
@@ -55,7 +59,30 @@ pub(crate) fn prepare(site: &Site) -> Result<()> {
         )?;
     }
     juicefs_version(site)?;
-    packages(site)
+    packages(site)?;
+    if options.has_any(&[Group::Work]) {
+        prepare_work(site)?;
+    }
+    Ok(())
+}
+
+/// Checks the programs of the chosen rows of the group `work`, and fills their caches.
+fn prepare_work(site: &Site) -> Result<()> {
+    let need = |program: &str, package: &str| {
+        let version = output(site.command(program).arg("--version")).map(drop);
+        version
+            .with_context(|| format!("the rows `work` need {program}: apt-get install {package}"))
+    };
+    site.options
+        .rows()
+        .into_iter()
+        .try_for_each(|row| match row {
+            Work::Clone | Work::Switch => need("git", "git"),
+            Work::Npm => NPM.fill_cache(site),
+            Work::Uv => UV.fill_cache(site),
+            Work::Unpack => need("git", "git").and(need("tar", "tar")),
+            Work::Build => need("make", "make").and(need("cc", "gcc")),
+        })
 }
 
 /// Returns a sentence that names the version of each peer.
@@ -67,11 +94,13 @@ pub(crate) fn versions(site: &Site) -> Result<String> {
 
 /// Returns `None` if no chosen row needs JuiceFS.
 fn juicefs_version(site: &Site) -> Result<Option<String>> {
-    if !site.options.has_any(&NEED_JUICEFS) {
+    let options = &site.options;
+    let in_work = options.has_any(&[Group::Work]) && options.subjects().contains(&Subject::Juicefs);
+    if !in_work && !options.has_any(&NEED_JUICEFS) {
         return Ok(None);
     }
     let version = output(site.juicefs().arg("--version")).context(
-        "the rows git, small and large need JuiceFS; download it from \
+        "the rows git, small, work and large need JuiceFS; download it from \
          https://github.com/juicedata/juicefs/releases and name it with \
          --juicefs, or choose other rows with --only",
     )?;

@@ -3,6 +3,7 @@
 #![expect(clippy::print_stderr, reason = "a report shows its progress")]
 
 pub mod http;
+pub mod memory;
 pub mod noise;
 pub mod process;
 pub mod proxy;

@@ -16,6 +16,7 @@ mod install;
 mod load;
 mod mount;
 mod options;
+mod projects;
 mod rows;
 mod servers;
 mod signer;
@@ -41,6 +42,10 @@ fn main() -> ExitCode {
 }
 
 fn run(options: Options) -> Result<ExitCode> {
+    if let Some(directory) = &options.serve_memory {
+        return nexus_peers::memory::serve(directory).map(|()| ExitCode::SUCCESS);
+    }
+    options.check()?;
     let site = Site::new(options)?;
     match site.options.stage {
         None => {

@@ -35,8 +35,18 @@ impl Mount {
             root,
             home,
         };
-        mount.process.wait_until(|_| check(&mount.root))?;
+        mount.wait_until(|_| Ok(()))?;
         Ok(mount)
+    }
+
+    /// Waits until `ready` accepts the program's state and the filesystem is mounted.
+    pub(crate) fn wait_until(&mut self, ready: impl Fn(&Process) -> Result<()>) -> Result<()> {
+        let mounted = |process: &Process| ready(process).and_then(|()| check(&self.root));
+        self.process.wait_until(mounted)
+    }
+
+    pub(crate) fn process(&self) -> &Process {
+        &self.process
     }
 
     pub(crate) fn root(&self) -> &Path {

@@ -3,38 +3,53 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use anyhow::{Result, ensure};
 use clap::{Parser, ValueEnum, value_parser};
 
 use crate::enclosure::Stage;
 
 /// Benchmarks Nexus against JuiceFS, MinIO and etcd on loopback, and prints medians and ratios.
 ///
-/// Needs root, git, ip, unshare and micromamba. The rows git, small and large also need pip,
-/// unless --juicefs is given.
+/// Needs root, git, ip, unshare and micromamba. The rows git, small, work and large also need
+/// pip, unless --juicefs is given. The rows work also need tar, make and cc.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask bench peers")]
 pub(crate) struct Options {
     /// The groups of rows to measure, separated by commas [default: all].
     #[arg(long, value_name = "GROUPS", value_delimiter = ',')]
     only: Vec<Group>,
+    /// The rows of the group work to measure, separated by commas [default: all].
+    #[arg(long, value_name = "ROWS", value_delimiter = ',')]
+    rows: Vec<Work>,
+    /// The filesystems that the group work measures, separated by commas [default: all].
+    #[arg(long, value_name = "SUBJECTS", value_delimiter = ',')]
+    subjects: Vec<Subject>,
+    /// The git checkout whose HEAD the group work clones, switches from and unpacks.
+    #[arg(long, value_name = "FOLDER", default_value = ".")]
+    pub(crate) repository: PathBuf,
     /// The number of rounds without delay.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u32).range(1..))]
     pub(crate) rounds: u32,
     /// The milliseconds that a proxy adds to each round trip in the rows git, small and large.
     ///
-    /// 0 means no proxy. A delay of D ms divides the workload by 2 + 2 D.
+    /// 0 means no proxy. A delay of D ms divides the workload by 2 + 2 D. All other groups, including
+    /// work, run once for each of --rounds, without delay.
     #[arg(long, value_name = "MS", value_delimiter = ',', default_value = "0,1,20", value_parser = value_parser!(u32).range(..=200))]
     pub(crate) delays: Vec<u32>,
     /// The number of rounds with each delay other than 0.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
     pub(crate) delayed_rounds: u32,
     /// Divide every count and size by this number, for a short run.
+    ///
+    /// In the group work, it divides only the commits of switch and the sources of build.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
     shrink: u32,
     /// The seconds that the rows disk leave the node for background work before they measure.
     #[arg(long, value_name = "SECONDS", default_value_t = 8)]
     pub(crate) settle: u64,
-    /// Keep JuiceFS's data in MinIO in the rows git and small too, instead of a local folder.
+    /// Keep JuiceFS's data in MinIO in the rows git, small, work and large, instead of a local folder.
+    ///
+    /// Without this option, --delays slows down only JuiceFS's metadata, and not its data.
     #[arg(long)]
     pub(crate) juicefs_on_minio: bool,
     /// The `nexus-node` program. The rows cluster need its feature driver-raft, and the rows s3-* s3-gateway.
@@ -55,6 +70,9 @@ pub(crate) struct Options {
     pub(crate) folder: PathBuf,
     #[arg(long, hide = true)]
     pub(crate) stage: Option<Stage>,
+    /// Serve the in-memory FUSE filesystem on this folder, instead of measuring.
+    #[arg(long, hide = true)]
+    pub(crate) serve_memory: Option<PathBuf>,
 }
 
 /// A group of rows that are measured together.
@@ -64,7 +82,9 @@ pub(crate) enum Group {
     Git,
     /// Creating, renaming and removing small files through a mount, against JuiceFS.
     Small,
-    /// Sequential write and cold read of 1 GiB through a mount, against JuiceFS on MinIO.
+    /// git, npm, uv, tar and make on each kind of mount, against JuiceFS and a FUSE filesystem in memory.
+    Work,
+    /// Sequential write and cold read of 1 GiB through a mount, against JuiceFS.
     Large,
     /// The same with each driver for buffers, against the system's allocator.
     Buffers,
@@ -88,6 +108,38 @@ pub(crate) enum Group {
     Audit,
 }
 
+/// A row of the group `work`.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Work {
+    /// git clone of --repository.
+    Clone,
+    /// git switch to 100 commits earlier, in a checkout that was there before the mount.
+    Switch,
+    /// npm install of pinned packages, from a cache.
+    Npm,
+    /// uv sync of pinned packages, from a cache.
+    Uv,
+    /// tar --extract of the source archive of --repository.
+    Unpack,
+    /// make of a C program with many headers, whose sources were there before the mount.
+    Build,
+}
+
+/// A filesystem that the group `work` measures.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ValueEnum)]
+pub(crate) enum Subject {
+    /// nexus mount, which is compared with juicefs.
+    Default,
+    /// JuiceFS, with appendfsync everysec in Redis.
+    Juicefs,
+    /// nexus mount --relaxed, which is compared with memory.
+    Relaxed,
+    /// nexus-node mount, which is compared with memory.
+    InProcess,
+    /// A FUSE filesystem in memory, which shows what FUSE itself costs.
+    Memory,
+}
+
 impl fmt::Display for Group {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let value = self.to_possible_value().ok_or(fmt::Error)?;
@@ -96,10 +148,28 @@ impl fmt::Display for Group {
 }
 
 impl Options {
+    /// Refuses a choice of rows or subjects that would have no effect.
+    pub(crate) fn check(&self) -> Result<()> {
+        ensure!(
+            self.has_any(&[Group::Work]) || (self.rows.is_empty() && self.subjects.is_empty()),
+            "--rows and --subjects apply only to the group work; add it to --only"
+        );
+        Ok(())
+    }
+
     /// Returns the chosen groups, in the order of the table.
     pub(crate) fn groups(&self) -> impl Iterator<Item = Group> {
-        let all = Group::value_variants().iter().copied();
-        all.filter(|group| self.only.is_empty() || self.only.contains(group))
+        chosen(&self.only)
+    }
+
+    /// Returns the chosen rows of the group `work`, in the order in which they run.
+    pub(crate) fn rows(&self) -> Vec<Work> {
+        chosen(&self.rows).collect()
+    }
+
+    /// Returns the chosen subjects of the group `work`.
+    pub(crate) fn subjects(&self) -> Vec<Subject> {
+        chosen(&self.subjects).collect()
     }
 
     /// Returns whether any of `groups` is chosen.
@@ -111,4 +181,10 @@ impl Options {
     pub(crate) fn shrunk(&self, full: usize) -> usize {
         (full / self.shrink as usize).max(1)
     }
+}
+
+/// Returns the named values in the order of their declaration, or all if none is named.
+fn chosen<T: ValueEnum + Copy + PartialEq>(named: &[T]) -> impl Iterator<Item = T> {
+    let all = T::value_variants().iter().copied();
+    all.filter(|value| named.is_empty() || named.contains(value))
 }

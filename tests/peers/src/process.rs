@@ -56,6 +56,14 @@ impl Process {
         self.child.id()
     }
 
+    /// Returns the most bytes that the process has had in memory at once.
+    pub fn peak_memory(&self) -> Result<usize> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.id()))?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<usize>().ok());
+        Ok(kib.with_context(|| self.failure("has ended"))? << 10)
+    }
+
     /// Returns what the process has printed so far.
     pub fn printed(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()

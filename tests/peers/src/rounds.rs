@@ -11,16 +11,30 @@ pub fn alternate<S: Copy, const SUBJECTS: usize, const FIGURES: usize>(
     subjects: [S; SUBJECTS],
     mut measure: impl FnMut(S) -> Result<[f64; FIGURES]>,
 ) -> Result<[[f64; FIGURES]; SUBJECTS]> {
-    let mut results = [const { Vec::new() }; SUBJECTS];
+    let medians = alternate_among(rounds, &subjects, |subject| measure(subject).map(Vec::from))?;
+    Ok(std::array::from_fn(|subject| {
+        std::array::from_fn(|figure| medians[subject][figure])
+    }))
+}
+
+/// Like [`alternate`], for subjects and figures that are chosen at run time.
+pub fn alternate_among<S: Copy>(
+    rounds: u32,
+    subjects: &[S],
+    mut measure: impl FnMut(S) -> Result<Vec<f64>>,
+) -> Result<Vec<Vec<f64>>> {
+    let mut results = vec![Vec::new(); subjects.len()];
     for round in 0..rounds as usize {
-        for turn in 0..SUBJECTS {
-            let subject = (round + turn) % SUBJECTS;
+        for turn in 0..subjects.len() {
+            let subject = (round + turn) % subjects.len();
             results[subject].push(measure(subjects[subject])?);
         }
     }
-    Ok(results.map(|rounds| {
-        std::array::from_fn(|figure| median(rounds.iter().map(|all| all[figure]).collect()))
-    }))
+    let medians = |rounds: Vec<Vec<f64>>| {
+        let of = |figure: usize| median(rounds.iter().map(|all| all[figure]).collect());
+        (0..rounds[0].len()).map(of).collect()
+    };
+    Ok(results.into_iter().map(medians).collect())
 }
 
 /// Returns the seconds that `work` takes.

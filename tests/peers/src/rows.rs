@@ -10,6 +10,7 @@ mod mounts;
 mod put;
 mod s3;
 mod small;
+mod work;
 
 use anyhow::Result;
 
@@ -21,6 +22,7 @@ pub(crate) fn measure(group: Group, site: &Site, report: &mut Report) -> Result<
     let measure = match group {
         Group::Git => git::measure,
         Group::Small => small::measure,
+        Group::Work => work::measure,
         Group::Large => large::measure,
         Group::Buffers => large::buffers,
         Group::Put => put::single,

@@ -3,6 +3,7 @@
 
 pub(crate) mod etcd;
 pub(crate) mod juicefs;
+pub(crate) mod memory;
 pub(crate) mod minio;
 pub(crate) mod nexus;
 

@@ -23,7 +23,12 @@ pub(crate) struct Claim {
 
 impl Site {
     pub(crate) fn new(mut options: Options) -> Result<Self> {
-        for path in [&mut options.folder, &mut options.node, &mut options.nexus] {
+        for path in [
+            &mut options.folder,
+            &mut options.node,
+            &mut options.nexus,
+            &mut options.repository,
+        ] {
             *path = absolute(&path)?;
         }
         // A name without a slash is looked up on the PATH.

@@ -1,5 +1,6 @@
-//! A filesystem of Nexus or JuiceFS that can be mounted several times, with or without delay.
+//! A filesystem that can be mounted several times, with or without delay.
 
+use std::cell::Cell;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -8,10 +9,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use rustix::fs::{Advice, fadvise};
+use tempfile::TempDir;
 
 use crate::mount::Mount;
 use crate::servers::juicefs::{self, JuiceFs};
-use crate::servers::nexus::Nexus;
+use crate::servers::memory::Memory;
+use crate::servers::nexus::{Nexus, mount_in_process};
 use crate::site::Site;
 use nexus_peers::proxy::Proxy;
 
@@ -20,8 +23,10 @@ use nexus_peers::proxy::Proxy;
 pub(crate) enum System {
     Nexus,
     NexusRelaxed,
+    NexusInProcess,
     JuiceFsAlways,
     JuiceFsEverysec,
+    Memory,
 }
 
 impl System {
@@ -29,8 +34,10 @@ impl System {
         match self {
             Self::Nexus => "`nexus mount`",
             Self::NexusRelaxed => "`nexus mount --relaxed`",
+            Self::NexusInProcess => "`nexus-node mount`",
             Self::JuiceFsAlways => "JuiceFS (`always`)",
             Self::JuiceFsEverysec => "JuiceFS (`everysec`)",
+            Self::Memory => "FUSE in memory",
         }
     }
 }
@@ -48,12 +55,16 @@ pub(crate) struct Volume<'site> {
     site: &'site Site,
     delay: u32,
     servers: Servers,
+    peak_memory: Cell<Option<usize>>,
 }
 
 enum Servers {
     /// A node, and an option of its mounts.
     Nexus(Nexus, Option<&'static str>),
+    /// The data folder of a node that runs only while it is mounted.
+    InProcess(TempDir),
     JuiceFs(JuiceFs),
+    Memory(Memory),
 }
 
 impl<'site> Volume<'site> {
@@ -62,13 +73,16 @@ impl<'site> Volume<'site> {
         let servers = match system {
             System::Nexus => Servers::Nexus(Nexus::single(site)?, None),
             System::NexusRelaxed => Servers::Nexus(Nexus::single(site)?, Some("--relaxed")),
+            System::NexusInProcess => Servers::InProcess(site.scratch()?),
             System::JuiceFsAlways => Servers::JuiceFs(juicefs("always")?),
             System::JuiceFsEverysec => Servers::JuiceFs(juicefs("everysec")?),
+            System::Memory => Servers::Memory(Memory::start(site)?),
         };
         Ok(Self {
             site,
             delay: network.delay,
             servers,
+            peak_memory: Cell::default(),
         })
     }
 
@@ -77,6 +91,7 @@ impl<'site> Volume<'site> {
             site,
             delay: 0,
             servers: Servers::Nexus(node, option),
+            peak_memory: Cell::default(),
         }
     }
 
@@ -95,6 +110,11 @@ impl<'site> Volume<'site> {
                 let command = nexus.mount(self.site, route(nexus.address)?, *option);
                 Mount::start(self.site, "nexus-mount", command)?
             }
+            Servers::InProcess(data) => {
+                let command = mount_in_process(self.site, data.path());
+                Mount::start(self.site, "nexus-node-mount", command)?
+            }
+            Servers::Memory(memory) => return memory.mounted(work),
             Servers::JuiceFs(volume) => {
                 let minio = volume.minio.as_ref().map(|minio| route(minio.address));
                 let minio = minio.transpose()?;
@@ -104,8 +124,17 @@ impl<'site> Volume<'site> {
         };
         rustix::fs::sync();
         let result = work(mount.root())?;
+        if matches!(self.servers, Servers::Nexus(..) | Servers::InProcess(_)) {
+            let peak = Some(mount.process().peak_memory()?);
+            self.peak_memory.update(|earlier| earlier.max(peak));
+        }
         mount.finish()?;
         Ok(result)
+    }
+
+    /// Returns the highest resident memory, in bytes, of Nexus's mount processes since the last call.
+    pub(crate) fn take_peak_memory(&self) -> Option<usize> {
+        self.peak_memory.take()
     }
 
     /// Removes the server's files from the page cache, so that the next read comes from the disk.
@@ -113,6 +142,8 @@ impl<'site> Volume<'site> {
         let folder = match &self.servers {
             Servers::Nexus(nexus, _) => nexus.folder(),
             Servers::JuiceFs(volume) => volume.folder(),
+            Servers::InProcess(data) => data.path(),
+            Servers::Memory(_) => return Ok(()),
         };
         rustix::fs::sync();
         let evicted = walk(folder, &mut |path, metadata| {

@@ -9,11 +9,13 @@
 
 use std::array;
 use std::cell::OnceCell;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::Write;
+use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::time::UNIX_EPOCH;
 
 use nexus_node::{Config, Node};
-use nexus_tests::{Cli, Http, Random};
+use nexus_tests::{Cli, Home, Http, Random};
 use serde_json::json;
 
 use super::remote::Remote;
@@ -42,7 +44,7 @@ struct Operation {
     run: fn(&Scene, usize, Vec<u8>),
 }
 
-const OPERATIONS: [Operation; 11] = [
+const OPERATIONS: [Operation; 15] = [
     Operation {
         name: "PUT of 4 KiB",
         budget: [1, 5 * KIB, 1, 300],
@@ -113,7 +115,7 @@ const OPERATIONS: [Operation; 11] = [
     },
     Operation {
         name: "mount: save by rename",
-        budget: [3, 20 * KIB, 5, 1300],
+        budget: [3, 20 * KIB, 3, 1150],
         content_bytes: 4 * KIB,
         run: |scene, _, content| {
             let draft = scene.mount().path("mounted/draft");
@@ -122,6 +124,57 @@ const OPERATIONS: [Operation; 11] = [
             file.sync_all().unwrap();
             drop(file);
             fs::rename(draft, scene.mount().path("mounted/saved")).unwrap();
+        },
+    },
+    Operation {
+        name: "mount: unpack as tar does",
+        budget: [2, 7 * KIB, 2, 700],
+        content_bytes: 4 * KIB,
+        run: |scene, number, content| {
+            let path = scene.mount().path(&format!("mounted/unpacked-{number}"));
+            let mut options = File::options();
+            options.write(true).create_new(true).mode(0o600);
+            let mut file = options.open(path).unwrap();
+            file.write_all(&content).unwrap();
+            file.set_modified(UNIX_EPOCH).unwrap();
+            fchown(&file, Some(1), Some(1)).unwrap();
+            file.set_permissions(Permissions::from_mode(0o644)).unwrap();
+        },
+    },
+    Operation {
+        name: "mount: write and read back",
+        budget: [2, 7 * KIB, 2, 700],
+        content_bytes: 4 * KIB,
+        run: |scene, number, content| {
+            let path = scene.mount().path(&format!("mounted/assembled-{number}"));
+            let file = File::create_new(path).unwrap();
+            // Like an assembler, this reads the page before it writes each part.
+            for (offset, part) in (0_u64..).step_by(1024).zip(content.chunks(1024)) {
+                let mut written = vec![0; usize::try_from(offset).unwrap()];
+                file.read_exact_at(&mut written, 0).unwrap();
+                assert!(content.starts_with(&written));
+                file.write_all_at(part, offset).unwrap();
+            }
+        },
+    },
+    Operation {
+        name: "mount: replace as git does",
+        budget: [3, 14 * KIB, 3, 1050],
+        content_bytes: 4 * KIB,
+        run: |scene, number, content| {
+            let path = scene.mount().path(&format!("checkout/{number}"));
+            fs::remove_file(&path).unwrap();
+            fs::write(path, content).unwrap();
+        },
+    },
+    Operation {
+        name: "mount: mkdir and a file",
+        budget: [3, 8 * KIB, 3, 1100],
+        content_bytes: 4 * KIB,
+        run: |scene, number, content| {
+            let directory = scene.mount().path(&format!("mounted/directory-{number}"));
+            fs::create_dir(&directory).unwrap();
+            fs::write(directory.join("file"), content).unwrap();
         },
     },
 ];
@@ -145,7 +198,11 @@ impl Scene {
         };
         let mut random = Random::new(0);
         let known = (0..20).map(|number| format!("/known/{number}"));
-        for path in known.chain(["/renamed/0", "/mounted/saved"].map(String::from)) {
+        let checkout = (0..REPETITIONS_MAX).map(|number| format!("/checkout/{number}"));
+        for path in known
+            .chain(checkout)
+            .chain(["/renamed/0", "/mounted/saved"].map(String::from))
+        {
             scene.put(&path, content(&mut random, 4 * KIB));
         }
         scene
@@ -272,7 +329,52 @@ fn everyday_operations_stay_within_their_budgets() {
     );
 }
 
-/// The table above leaves out what a checkpoint writes after the response. It copies the contents
+/// A relaxed mount's other costs depend on timers, so only its round trips have a budget.
+#[test]
+fn a_relaxed_mount_replaces_existing_files_without_a_round_trip() {
+    let home = Home::new();
+    let node = home.start();
+    let http = node.http();
+    for number in 0..REPETITIONS_MAX {
+        http.write(&format!("/checkout/{number}"), "old").ok();
+    }
+    let mount = Remote::mount_with(node.cli(), &["--relaxed"]);
+    let mut trips = Vec::new();
+    while trips.len() < REPETITIONS_MAX && trips.last() != Some(&0) {
+        let path = mount.path(&format!("checkout/{}", trips.len()));
+        let before = counters::round_trips(&http);
+        fs::remove_file(&path).unwrap();
+        fs::write(path, "new").unwrap();
+        trips.push(counters::round_trips(&http) - before);
+    }
+    assert_eq!(trips.last(), Some(&0), "{trips:?}");
+    mount.unmount();
+}
+
+/// How many opens share a round trip depends on a timer, so the best pass over the files is judged.
+#[test]
+fn small_files_are_opened_again_without_a_round_trip() {
+    let home = Home::new();
+    let node = home.start();
+    let http = node.http();
+    let names = ["a", "b", "c", "d", "e"].map(|name| format!("include/{name}"));
+    for name in &names {
+        http.write(&format!("/{name}"), name.clone()).ok();
+    }
+    let mount = Remote::mount(node.cli());
+    let mut trips = Vec::new();
+    while trips.len() < REPETITIONS_MAX && trips.last() != Some(&0) {
+        let before = counters::round_trips(&http);
+        for name in names.iter().chain(&names) {
+            assert_eq!(fs::read_to_string(mount.path(name)).unwrap(), *name);
+        }
+        trips.push(counters::round_trips(&http) - before);
+    }
+    assert_eq!(trips.last(), Some(&0), "{trips:?}");
+    mount.unmount();
+}
+
+/// The table of budgets leaves out what a checkpoint writes after the response. It copies the contents
 /// of 64 KiB from the write-ahead log to their files, and must not copy the chunks of a large one.
 #[test]
 fn checkpoints_write_only_small_contents_a_second_time() {

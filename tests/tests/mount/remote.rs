@@ -9,7 +9,9 @@ use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+mod close_to_open;
 mod command;
+mod existing_directories;
 mod keys;
 mod large;
 mod leases;

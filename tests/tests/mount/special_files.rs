@@ -117,6 +117,20 @@ fn commands_show_and_keep_the_type_or_report_its_loss() {
     refused(&cli, "export /d d.tar", "left out /d/pipe: it is a pipe");
     assert_eq!(sh(cli.folder(), "tar tf d.tar").lines().count(), 1);
 
+    let zip = node.http().get("/api/v2/zip?path=/d").ok();
+    std::fs::write(cli.folder().join("d.zip"), &zip.body).expect("the folder is ours");
+    let list = "python3 -c 'import zipfile; z = zipfile.ZipFile(\"d.zip\")
+print(*(oct(it.external_attr >> 16) for it in z.infolist()), z.comment.decode())'";
+    let said = sh(cli.folder(), list);
+    let expected = "0o10640 0o140640 Named pipes and sockets in this archive: 2.";
+    assert!(said.starts_with(expected), "{said}");
+
+    let skill = "---\nname: d\ndescription: Has a pipe.\n---\nUse it.\n";
+    node.http().write("/d/SKILL.md", skill).ok();
+    for line in ["skills export /d skill.zip", "skills install /d"] {
+        refused(&cli, line, "named pipe or socket");
+    }
+
     ok(&cli, "zones create other --at /other");
     let copied = cli.run(["cp", "-r", "nx:/d", "nx:/other/d"]);
     let said = String::from_utf8_lossy(&copied.stderr);

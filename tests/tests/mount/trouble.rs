@@ -7,8 +7,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use nexus_tests::{Home, Process, Random, WAIT_MAX};
+use nexus_tests::{Home, Process, Random, WAIT_MAX, sh};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
+
+use super::remote::Remote;
 
 /// Asserts that the process exits by itself with an error message that contains all of `words`.
 #[track_caller]
@@ -140,6 +142,46 @@ fn fill(mut file: &File) -> io::Error {
         }
     }
     panic!("a gigabyte fits a small disk");
+}
+
+/// Writes to two files until the disk in `$DISK` is full, and finishes one when there is room.
+const STREAMS: &str = r#"python3 - <<'END'
+import errno, hashlib, os, subprocess
+def is_refused(call, *arguments):
+    try: call(*arguments)
+    except OSError as error:
+        assert error.errno == errno.ENOSPC, error
+        return True
+    return False
+def stream(name):
+    fd, written = os.open(name, os.O_CREAT | os.O_WRONLY), hashlib.sha256()
+    while not is_refused(os.write, fd, piece := os.urandom(1 << 16)):
+        written.update(piece)
+        assert os.lseek(fd, 0, os.SEEK_CUR) < 1 << 28
+    assert is_refused(os.fsync, fd)
+    return fd, written.digest()
+(kept, digest), (dropped, _) = stream("kept"), stream("dropped")
+sizes = {it.name: it.stat().st_size for it in os.scandir()}
+assert sizes["kept"] == os.lseek(kept, 0, os.SEEK_CUR), sizes
+os.remove("dropped")
+is_refused(os.close, dropped)
+subprocess.run(["mount", "-o", "remount,size=512m", os.environ["DISK"]], check=True)
+os.fsync(kept); os.close(kept)
+assert hashlib.sha256(open("kept", "rb").read()).digest() == digest
+END"#;
+
+#[test]
+fn a_stream_through_a_remote_mount_goes_on_after_a_full_disk() {
+    let home = Home::new();
+    let disk = SmallDisk::over_the_data_of(&home, "size=112m,mode=755");
+    let node = home.start();
+    let remote = Remote::mount(node.cli());
+    sh(
+        remote.root(),
+        &format!("DISK='{}' {STREAMS}", disk.0.display()),
+    );
+    remote.unmount();
+    assert!(node.cli().ok(["verify"]).contains("all is well"));
 }
 
 #[test]

@@ -98,12 +98,7 @@ fn leases(table: &mut Table) {
     table.serve_message(
         |call, Raw(request): Raw<LeaseDirectoryRequest>| async move {
             let leased = call.files.lease_directory(Ino(request.ino)).await?;
-            let leased = leased.map(|leased| LeasedDirectory {
-                stat: Some(messages::stat(leased.stat)),
-                parent: leased.parent.0,
-                entries: leased.entries.into_iter().map(messages::entry).collect(),
-            });
-            Ok(Raw(leased.unwrap_or_default()))
+            Ok(Raw(leased.map(messages::leased).unwrap_or_default()))
         },
     );
     table.serve_message(|call, Raw(request): Raw<AwaitRecallRequest>| async move {
@@ -168,7 +163,7 @@ fn changes(table: &mut Table) {
             Ino(request.parent),
             value("durability", request.durability)?,
         );
-        let removed = match request.directory {
+        let mut removed = match request.directory {
             true => {
                 call.files
                     .rmdir_at(parent, &request.name, durability)
@@ -180,6 +175,8 @@ fn changes(table: &mut Table) {
                     .await?
             }
         };
+        // The removal has succeeded, even if the directory cannot be read.
+        removed.stat = call.files.getattr(parent).await.ok();
         Ok(removed.into())
     });
     table.serve_message(|call, Raw(request): Raw<RenameNameRequest>| async move {
@@ -199,11 +196,14 @@ fn changes(table: &mut Table) {
 }
 
 async fn make(call: Call, Raw(request): Raw<MakeRequest>) -> Result<Raw<Opened>> {
-    let (parent, open) = (Ino(request.parent), request.open);
+    let (parent, open, lease) = (Ino(request.parent), request.open, request.lease);
     let durability = value("durability", request.durability)?;
     let (name, new) = messages::new_inode(request)?;
     if open && new.kind != NewKind::File {
         return Err(Error::invalid("only a file can be opened"));
+    }
+    if lease && new.kind != NewKind::Directory {
+        return Err(Error::invalid("only a directory can be leased"));
     }
     let stat = call.files.make_at(parent, &name, new, durability).await?;
     if open {
@@ -214,8 +214,14 @@ async fn make(call: Call, Raw(request): Raw<MakeRequest>) -> Result<Raw<Opened>>
             opened => return opened.map(Raw),
         }
     }
+    // The directory was created regardless of an error, which a later request for the lease finds.
+    let leased = match lease {
+        true => call.files.lease_directory(stat.ino).await.ok().flatten(),
+        false => None,
+    };
     Ok(Raw(Opened {
         stat: Some(messages::stat(stat)),
+        leased: leased.map(messages::leased),
         ..Opened::default()
     }))
 }

@@ -4,9 +4,9 @@ use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_proto::v1;
 
-use super::{Inodes, LeasedDirectory, Opened, Recall, entry, opened};
+use super::{Inodes, LeasedDirectory, NewInode, Opened, Recall, entry, opened};
 use crate::call::received;
-use crate::error::from_status;
+use crate::error::{from_status, from_status_of_change};
 
 #[compile_once]
 impl Inodes {
@@ -19,15 +19,28 @@ impl Inodes {
     /// Returns `Unsupported` if the node is too old, and the errors of [`lookup`](Self::lookup).
     pub async fn lease_directory(&self, ino: u64) -> Result<Option<LeasedDirectory>> {
         let leased = ask!(self.lease_directory, v1::LeaseDirectoryRequest { ino })?;
-        let Some(stat) = leased.stat else {
-            return Ok(None);
+        leased_directory(leased)
+    }
+
+    /// Creates a directory like [`make`](Self::make), and requests a lease on it like
+    /// [`lease_directory`](Self::lease_directory). A node of an earlier release grants none.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`make`](Self::make).
+    pub async fn make_and_lease(
+        &self,
+        parent: u64,
+        name: &str,
+        new: NewInode,
+    ) -> Result<(Opened, Option<LeasedDirectory>)> {
+        let request = v1::MakeRequest {
+            lease: true,
+            ..self.make_request(parent, name, &new)
         };
-        let entries = leased.entries.into_iter().map(entry);
-        Ok(Some(LeasedDirectory {
-            stat: received(stat)?,
-            parent: leased.parent,
-            entries: entries.collect::<Result<_>>()?,
-        }))
+        let mut made = change!(self.make, request)?;
+        let leased = leased_directory(made.leased.take().unwrap_or_default())?;
+        Ok((opened(made)?, leased))
     }
 
     /// Opens up to [`OPEN_AHEAD_MAX`](crate::OPEN_AHEAD_MAX) files for reading, and returns their
@@ -43,7 +56,8 @@ impl Inodes {
     }
 
     /// Confirms the recalls up to a sequence number, which is 0 at first, and waits up to five
-    /// seconds for the next. Other clients wait up to a second for each confirmation.
+    /// seconds for the next. Other clients wait up to a second for each confirmation, so a
+    /// cache is exact for a second from the start of the last call that was answered.
     ///
     /// # Errors
     ///
@@ -57,4 +71,16 @@ impl Inodes {
             everything: recall.everything,
         })
     }
+}
+
+pub(super) fn leased_directory(leased: v1::LeasedDirectory) -> Result<Option<LeasedDirectory>> {
+    let Some(stat) = leased.stat else {
+        return Ok(None);
+    };
+    let entries = leased.entries.into_iter().map(entry);
+    Ok(Some(LeasedDirectory {
+        stat: received(stat)?,
+        parent: leased.parent,
+        entries: entries.collect::<Result<_>>()?,
+    }))
 }

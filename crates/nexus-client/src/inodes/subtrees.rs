@@ -1,5 +1,6 @@
 //! Subtree leases, and the changes that a client defers under them.
 
+use std::collections::HashMap;
 use std::ops::Range;
 
 use nexus_kernel::{Result, Timestamp};
@@ -8,7 +9,8 @@ use nexus_proto::v1::deferred_change::Action;
 use nexus_proto::v1::{self, FileKind};
 use nexus_types::{DeferredAction, DeferredChange, NewKind};
 
-use super::Inodes;
+use super::leases::leased_directory;
+use super::{InodeAttributes, Inodes, LeasedDirectory};
 use crate::error::{from_status, from_status_of_change};
 
 #[compile_once]
@@ -21,8 +23,32 @@ impl Inodes {
     ///
     /// Returns `Unsupported` if the node is too old, and the errors of [`lookup`](Self::lookup).
     pub async fn lease_subtree(&self, ino: u64) -> Result<Option<Timestamp>> {
-        let lease = ask!(self.lease_subtree, v1::LeaseSubtreeRequest { ino })?;
+        let request = v1::LeaseSubtreeRequest {
+            ino,
+            existing: false,
+        };
+        let lease = ask!(self.lease_subtree, request)?;
         Ok(lease.now_ns.map(Timestamp))
+    }
+
+    /// Works like [`lease_subtree`](Self::lease_subtree) for a directory that may have entries, and
+    /// also returns them. Only the regular files that have one name and no writer have attributes.
+    /// A node of an earlier release leases only an empty directory, and does not return it.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`lease_subtree`](Self::lease_subtree).
+    pub async fn lease_existing_subtree(
+        &self,
+        ino: u64,
+    ) -> Result<Option<(Timestamp, Option<LeasedDirectory>)>> {
+        let request = v1::LeaseSubtreeRequest {
+            ino,
+            existing: true,
+        };
+        let lease = ask!(self.lease_subtree, request)?;
+        let directory = leased_directory(lease.directory.unwrap_or_default())?;
+        Ok(lease.now_ns.map(|now| (Timestamp(now), directory)))
     }
 
     /// Renews the client's subtree leases for five seconds, and waits up to two seconds for their
@@ -70,11 +96,29 @@ impl Inodes {
         after: u64,
         changes: Vec<DeferredChange>,
     ) -> Result<()> {
+        self.apply_deferred_expecting(reservation, after, changes, HashMap::new())
+            .await
+    }
+
+    /// Works like [`apply_deferred`](Self::apply_deferred). `versions` has, by the sequence number
+    /// of a change, the version of the file that it removes or replaces.
+    ///
+    /// # Errors
+    ///
+    /// Also returns `Conflict` if such a file has another version.
+    pub async fn apply_deferred_expecting(
+        &self,
+        reservation: u64,
+        after: u64,
+        changes: Vec<DeferredChange>,
+        versions: HashMap<u64, u64>,
+    ) -> Result<()> {
         let changes = changes.into_iter().map(|change| v1::DeferredChange {
             sequence: change.sequence,
             time_ns: change.time.0,
             ino: change.ino.0,
             action: Some(action(change.action)),
+            removed_version: versions.get(&change.sequence).copied(),
         });
         let request = v1::ApplyDeferredRequest {
             reservation,
@@ -123,12 +167,16 @@ fn action(action: DeferredAction) -> Action {
             to_name: to.1,
             replaced: replaced.map(|ino| ino.0),
         }),
-        DeferredAction::SetAttributes(set) => Action::SetAttributes(v1::DeferredAttributes {
-            mode: set.mode,
-            uid: set.uid,
-            gid: set.gid,
-            accessed_ns: set.accessed.map(|time| time.0),
-            modified_ns: set.modified.map(|time| time.0),
-        }),
+        DeferredAction::SetAttributes(set) => Action::SetAttributes(deferred_attributes(set)),
+    }
+}
+
+pub(super) fn deferred_attributes(set: InodeAttributes) -> v1::DeferredAttributes {
+    v1::DeferredAttributes {
+        mode: set.mode,
+        uid: set.uid,
+        gid: set.gid,
+        accessed_ns: set.accessed.map(|time| time.0),
+        modified_ns: set.modified.map(|time| time.0),
     }
 }

@@ -1,8 +1,8 @@
 //! The argument and result types of the inode-level client.
 
 use bytes::Bytes;
-use nexus_api::{FileKind, SpecialFile, Stat};
-use nexus_kernel::{Error, Kind};
+use nexus_api::{FileKind, InodeAttributes, SpecialFile, Stat};
+use nexus_kernel::{Error, Kind, Timestamp};
 use nexus_proto::{Field, v1};
 
 /// The properties of an inode to create.
@@ -112,6 +112,16 @@ pub enum Piece {
     Append(Bytes),
     /// Truncates the file to a size, or extends it with zeros.
     Truncate(u64),
+}
+
+/// What a client that has buffered writes sends with them. The times are by the node's clock, and
+/// are limited to the last ten minutes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WriteExtras {
+    /// When the pieces were written.
+    pub written: Option<Timestamp>,
+    /// The attributes that were changed after that, and when.
+    pub attributes: Option<(InodeAttributes, Timestamp)>,
 }
 
 /// What the node does after it has applied a write.

@@ -4,7 +4,6 @@
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,7 +11,7 @@ use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_resources::disk::Ledger;
 use rustix::fs::{
-    AtFlags, CWD, Dir, FallocateFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps,
+    Advice, AtFlags, CWD, Dir, FallocateFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps,
     UTIME_OMIT,
 };
 use rustix::io::{Errno, ReadWriteFlags};
@@ -202,9 +201,9 @@ impl DiskFile for RealFile {
         let mut buffer = nexus_buffers::allocate(length);
         while buffer.room() > 0 {
             let from = at + (length - buffer.room()) as u64;
-            match self.0.read_at(buffer.unfilled(), from) {
+            match buffer.extend_from_file(&self.0, from) {
                 Ok(0) => break,
-                Ok(read) => buffer.advance(read),
+                Ok(_) => {}
                 Err(cause) if cause.kind() == io::ErrorKind::Interrupted => {}
                 Err(cause) => return Err(cause),
             }
@@ -213,6 +212,11 @@ impl DiskFile for RealFile {
     }
 
     fn read_at_once(&self, at: u64, length: usize) -> Option<Bytes> {
+        // This read needs a cleared buffer. Clearing a larger one costs more than a thread switch.
+        const BYTES_MAX: usize = 256 << 10;
+        if length > BYTES_MAX {
+            return None;
+        }
         let mut buffer = nexus_buffers::allocate(length);
         let into = &mut [IoSliceMut::new(buffer.unfilled())];
         let read = rustix::io::preadv2(&self.0, into, at, ReadWriteFlags::NOWAIT).ok()?;
@@ -237,6 +241,11 @@ impl DiskFile for RealFile {
         // SAFETY: The call takes no pointers, and the descriptor is open. Without a flag to wait, it
         // does not consume a write-back error.
         unsafe { libc::sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+    }
+
+    fn evict(&self) {
+        // If the advice is refused, the pages only stay cached.
+        let _ = rustix::fs::fadvise(&self.0, 0, None, Advice::DontNeed);
     }
 
     fn sync(&self) -> io::Result<()> {

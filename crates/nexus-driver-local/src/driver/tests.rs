@@ -1,13 +1,16 @@
 //! Tests the path from a call to the write-ahead log. The tests drive the log writer directly,
 //! without its thread.
 
-use futures::poll;
+use bytes::Bytes;
+use futures::{StreamExt, poll, stream};
 use nexus_kernel::Kind;
 use nexus_service_api::SystemClock;
-use nexus_testkit::object_store::{IF_ABSENT, body, key, read};
+use nexus_testkit::object_store::{IF_ABSENT, RELAXED, body, key, pattern, read};
 
 use super::*;
-use crate::disk::sim::SimDisk;
+use crate::disk::sim::{DiskFault, SimDisk};
+use crate::disk::{Access, parent};
+use crate::layout;
 use crate::queue::Taken;
 use crate::segments::STEP_BYTES;
 use crate::wal::WalWriter;
@@ -122,4 +125,72 @@ async fn a_closed_store_can_free_its_log_and_keeps_its_blobs() {
                 < 4096
         );
     }
+}
+
+/// Opens a store that does not flush when it is idle.
+fn never_idle(disk: &SimDisk) -> LocalObjectStore {
+    let config = LocalConfig {
+        idle_ms: 3_600_000,
+        ..LocalConfig::new("")
+    };
+    LocalObjectStore::open_on(Arc::new(disk.clone()), config, Arc::new(SystemClock), 0).unwrap()
+}
+
+async fn put_relaxed(store: &LocalObjectStore, numbers: Range<u8>, content: &Bytes) {
+    for number in numbers {
+        let key = key(&format!("k{number}"));
+        store
+            .put(&key, body(content.clone()), RELAXED)
+            .await
+            .unwrap();
+    }
+}
+
+/// Returns whether a staged file on this disk has this content.
+fn holds(disk: &SimDisk, id: u64, content: &Bytes) -> bool {
+    let file = disk.open(&layout::staged(id), Access::Read);
+    file.is_ok_and(|file| file.read_at(0, content.len()).unwrap() == *content)
+}
+
+#[tokio::test]
+async fn a_stream_of_relaxed_blobs_is_flushed_before_anybody_asks() {
+    let (disk, content) = (SimDisk::new(), pattern(1, 1 << 20));
+    let store = never_idle(&disk);
+    put_relaxed(&store, 0..16, &content).await;
+    store.core.flusher.join();
+    let (staged, after) = (
+        store.core.overlay.read().unlogged(),
+        disk.after_power_loss(0),
+    );
+    assert_eq!(staged.len(), 16);
+    assert!(staged.iter().all(|(id, _)| holds(&after, *id, &content)));
+}
+
+/// A flush of the filesystem reports a loss once, even if the file is not yet a blob.
+#[tokio::test]
+async fn a_file_that_is_lost_while_others_are_flushed_is_written_again() {
+    let (disk, content) = (SimDisk::new(), pattern(1, 64 << 10));
+    let store = never_idle(&disk);
+    put_relaxed(&store, 0..5, &content).await;
+    let mut start = Content::default();
+    start.push(content.clone());
+    let file = store
+        .stage(start, stream::empty().boxed(), false)
+        .await
+        .unwrap();
+    disk.set_trouble(DiskFault::SyncFails);
+    assert!(store.core.flush_staged().is_err());
+    disk.set_trouble(DiskFault::None);
+
+    let (id, size) = (file.id, file.size);
+    let change = Change::Place {
+        key: key("late"),
+        file,
+        mode: RELAXED.mode,
+    };
+    store.submit_put(change, size, RELAXED).await.unwrap();
+    put_relaxed(&store, 5..10, &content).await;
+    store.core.flush_staged().unwrap();
+    disk.sync_dir(parent(&layout::staged(id))).unwrap();
+    assert!(holds(&disk.after_power_loss(0), id, &content));
 }

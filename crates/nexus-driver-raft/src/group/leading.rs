@@ -14,10 +14,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::alignment::Alignment;
 use super::placing::Departure;
 use super::{Group, Role};
-use crate::config::{GATHER_BYTES, GATHER_FOR};
+use crate::config::{BUSY_CALLERS, GATHER_BYTES, GATHER_FOR};
 use crate::error::not_leading;
 use crate::state::Outcome;
 use crate::wire::{Member, shown};
+
+#[cfg(test)]
+mod tests;
 
 /// A term in which this member is the leader.
 #[derive(Clone)]
@@ -62,9 +65,39 @@ pub(super) struct Leading {
     /// `None` until `first` has been applied. Dropping the guard ends the term.
     served: Option<DropGuard>,
     gathered: Vec<(Bytes, Proposal)>,
-    /// When the latest batch was proposed.
-    proposed_at: Instant,
+    batch: Batch,
     proposed: BTreeMap<u64, Proposal>,
+}
+
+/// The latest batch that was proposed.
+struct Batch {
+    proposed_at: Instant,
+    entries: usize,
+    /// The time until which the next batch may grow. It is set when this one is committed.
+    lingers_until: Option<Instant>,
+}
+
+impl Batch {
+    fn proposed_now(entries: usize) -> Self {
+        Self {
+            proposed_at: Instant::now(),
+            entries,
+            lingers_until: None,
+        }
+    }
+
+    /// Returns the time until which `queued` commands wait for more, now that this batch is committed.
+    /// If there are many callers, and several arrived during the commit, they wait until they
+    /// outnumber this batch, but no longer than its commit took.
+    fn linger(&mut self, queued: usize, now: Instant) -> Instant {
+        let is_busy = queued >= 2 && queued + self.entries >= BUSY_CALLERS;
+        let longest = match is_busy {
+            true => now + (now - self.proposed_at),
+            false => now,
+        };
+        let until = *self.lingers_until.get_or_insert(longest);
+        if queued > self.entries { now } else { until }
+    }
 }
 
 impl Drop for Leading {
@@ -95,7 +128,7 @@ impl Group {
                 first: raft.raft_log.last_index(),
                 served: None,
                 gathered: Vec::new(),
-                proposed_at: Instant::now(),
+                batch: Batch::proposed_now(0),
                 proposed: BTreeMap::new(),
             });
             self.end_async_term();
@@ -175,19 +208,26 @@ impl Group {
         }
     }
 
-    /// Returns the time until which queued commands wait for the previous batch to be committed.
-    /// A busy leader thus sends fewer and larger batches, and an idle one never waits.
-    fn batch_deadline(&self) -> Option<Instant> {
-        let (leading, log) = (self.leading.as_ref()?, &self.raw.raft.raft_log);
+    /// Returns the time until which queued commands wait for the previous batch to be committed, or
+    /// for more commands. A busy leader thus sends fewer and larger batches, and an idle one never waits.
+    fn batch_deadline(&mut self) -> Option<Instant> {
+        let (leading, log) = (self.leading.as_mut()?, &self.raw.raft.raft_log);
         let bytes: usize = leading.gathered.iter().map(|(data, _)| data.len()).sum();
-        let until = leading.proposed_at + GATHER_FOR;
-        let done = if self.early.is_in_period() {
+        let (now, latest) = (Instant::now(), leading.batch.proposed_at + GATHER_FOR);
+        let is_async = self.early.is_in_period();
+        let done = if is_async {
             log.persisted
         } else {
             log.committed
         };
-        let waits = done < log.last_index() && (1..GATHER_BYTES).contains(&bytes);
-        (waits && Instant::now() < until).then_some(until)
+        let until = if done < log.last_index() {
+            latest
+        } else if is_async {
+            now
+        } else {
+            latest.min(leading.batch.linger(leading.gathered.len(), now))
+        };
+        ((1..GATHER_BYTES).contains(&bytes) && now < until).then_some(until)
     }
 
     /// Proposes all queued commands together, with one message to each follower and one flush.
@@ -220,6 +260,7 @@ impl Group {
         };
         let first = raft.raft_log.last_index() + 1;
         if raft.step(message).is_ok() {
+            leading.batch = Batch::proposed_now(leading.gathered.len());
             for (index, (data, proposal)) in (first..).zip(leading.gathered.drain(..)) {
                 self.early.note_proposed(
                     index,
@@ -228,7 +269,6 @@ impl Group {
                 );
                 leading.proposed.insert(index, proposal);
             }
-            leading.proposed_at = Instant::now();
             self.note_acknowledged();
         }
     }

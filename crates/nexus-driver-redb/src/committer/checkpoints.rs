@@ -8,13 +8,14 @@ use nexus_kernel::Revision;
 
 use super::Committer;
 use crate::batch::{Batch, Facts, Failure};
+use crate::error;
 use crate::flush::{Flush, Flushed};
 use crate::layers::{FileRows, FrozenLayers, Sealed};
 use crate::memtable::Memtable;
 use crate::recent::TxnIds;
 use crate::wal::Wal;
 
-/// The delay before a checkpoint is retried after its barrier failed.
+/// The delay before a checkpoint is retried after its barrier failed, or on a full disk.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Committer {
@@ -43,7 +44,7 @@ impl Committer {
         let now = Instant::now();
         let is_urgent = !self.syncing.is_empty() && self.loggable().is_none();
         let is_due = is_urgent || self.flush_at.is_some_and(|at| at <= now);
-        if self.flushing || !is_due {
+        if self.flushing || !is_due || self.postpones_for_space(now) {
             self.schedule();
             return None;
         }
@@ -64,6 +65,22 @@ impl Committer {
             is_urgent,
             started: now,
         })
+    }
+
+    /// Postpones a checkpoint while the disk is completely full, because a failed write would stop
+    /// the store. The callers that wait for it get an error. Returns whether it is postponed.
+    fn postpones_for_space(&mut self, now: Instant) -> bool {
+        let has_changes = self.stored < self.visible;
+        let Some(space) = self.space.as_mut().filter(|_| has_changes) else {
+            return false;
+        };
+        space.refresh(now);
+        let Some(free) = space.exhausted() else {
+            return false;
+        };
+        self.refuse_syncing(|| error::full(free));
+        self.flush_at = Some(now + RETRY_DELAY);
+        true
     }
 
     /// Records the result of a checkpoint. An I/O error closes the queue. Returns the layers that

@@ -32,7 +32,10 @@ impl Committer {
     pub(super) fn serve(&mut self, group: Vec<Waiting>, place: CommitterThread) -> Served {
         let _panics = CloseQueueOnPanic(self.queue.clone());
         match self.commit(&group, place) {
-            Ok(Some(verdicts)) => self.answer(group, verdicts),
+            Ok(Some(verdicts)) => {
+                self.queue.note_flushed();
+                self.answer(group, verdicts);
+            }
             Ok(None) => {
                 self.queue.put_back(group);
                 return Served::Later;
@@ -70,7 +73,7 @@ impl Committer {
     ) -> Result<Option<Vec<Verdict>>, Failure> {
         // The barrier is checked after the group was taken, so if it is clean, everything that the
         // group refers to is durable.
-        if place == CommitterThread::Caller && !self.barrier.is_clean() {
+        if place == CommitterThread::Caller && !self.can_flush_quickly() {
             return Ok(None);
         }
         let before = self.visible;

@@ -13,7 +13,7 @@ use crate::batch::Failure;
 use crate::queue::{Request, Waiting};
 use crate::wal::Prefix;
 
-/// A caller flushes for its own `sync` only while flushes take at most this long. Its thread may be
+/// A caller flushes on its own thread only while flushes take at most this long. That thread may be
 /// the one that brings further requests, which could share a slow flush.
 const QUICK_FLUSH_MAX: Duration = Duration::from_millis(3);
 
@@ -31,13 +31,18 @@ impl Committer {
         self.answer_synced();
     }
 
+    /// Returns whether the barrier is clean and the disk is fast.
+    pub(super) fn can_flush_quickly(&self) -> bool {
+        self.barrier.is_clean() && self.last_flush <= QUICK_FLUSH_MAX
+    }
+
     /// Logs what the callers of `sync` wait for, if the barrier is clean and the disk is fast.
     /// Otherwise it leaves them to the committer's thread.
     pub(super) fn serve_syncing(&mut self) {
         if self.syncing.is_empty() {
             return;
         }
-        let is_quick = self.barrier.is_clean() && self.last_flush <= QUICK_FLUSH_MAX;
+        let is_quick = self.can_flush_quickly();
         match self.loggable().filter(|_| is_quick) {
             Some(prefix) => self.end_sync(prefix, Ok(())),
             None => self.schedule(),

@@ -60,6 +60,7 @@ fn of_the_last_room_deletions_leave_some_to_collection() {
         for (txn, admitted) in [&writes, &removes, &collects].into_iter().zip(admitted) {
             let mut space = DiskSpace::new(&config);
             space.free = free;
+            assert_eq!(space.exhausted().is_none(), free > 3 * MIB);
             let answer = space.admit(txn, &base);
             assert_eq!(answer.is_ok(), admitted, "{free}: {answer:?}");
             if let Err(refused) = answer {

@@ -22,14 +22,18 @@ use super::transaction::{no_counter, overflow};
 const ID_SLOTS: i64 = 4096;
 
 /// `LATERAL` with `LIMIT` forces one index lookup for each key, whatever the statistics say.
+///
+/// Here and in [`WRITE`], subqueries hide the lengths of arrays from the planner. It would otherwise
+/// plan the statement again at each call whose arrays are shorter than it assumes for a stored plan.
 const READ: &str = "\
-    SELECT 'zone', z.* FROM unnest($1::integer[]) a (zone), LATERAL \
+    SELECT 'zone', z.* FROM unnest((SELECT $1::integer[])) a (zone), LATERAL \
         (SELECT zone, ''::bytea AS key, ''::bytea AS value, revision, ids FROM nexus_store_zones \
         WHERE zone = a.zone AND restoring IS NULL LIMIT 1) z \
-    UNION ALL SELECT 'row', r.*, 0 FROM unnest($2::integer[], $3::bytea[], $4::bigint[]) a (zone, key, bytes), LATERAL \
+    UNION ALL SELECT 'row', r.*, 0 FROM unnest((SELECT $2::integer[]), (SELECT $3::bytea[]), (SELECT $4::bigint[])) \
+        a (zone, key, bytes), LATERAL \
         (SELECT zone, key, substring(value FOR a.bytes::integer), revision FROM nexus_store_rows \
         WHERE zone = a.zone AND key = a.key LIMIT 1) r \
-    UNION ALL SELECT 'id', i.*, 0 FROM unnest($5::integer[], $6::bytea[]) a (zone, id), LATERAL \
+    UNION ALL SELECT 'id', i.*, 0 FROM unnest((SELECT $5::integer[]), (SELECT $6::bytea[])) a (zone, id), LATERAL \
         (SELECT zone, id, ''::bytea, revision FROM nexus_store_ids WHERE zone = a.zone AND id = a.id LIMIT 1) i";
 
 const WRITE: &str = concat!(
@@ -37,12 +41,12 @@ const WRITE: &str = concat!(
     WITH put AS (INSERT INTO nexus_store_rows SELECT * FROM unnest($1::integer[], $2::bytea[], $3::bytea[], $4::bigint[]) \
         ON CONFLICT (zone, key) DO UPDATE SET value = excluded.value, revision = excluded.revision), \
     deleted AS (DELETE FROM nexus_store_rows WHERE ctid = ANY (ARRAY \
-        (SELECT r.ctid FROM unnest($5::integer[], $6::bytea[]) a (zone, key), LATERAL \
+        (SELECT r.ctid FROM unnest((SELECT $5::integer[]), (SELECT $6::bytea[])) a (zone, key), LATERAL \
         (SELECT ctid FROM nexus_store_rows WHERE zone = a.zone AND key = a.key LIMIT 1) r))), \
     named AS (INSERT INTO nexus_store_ids SELECT * FROM unnest($7::integer[], $8::bigint[], $9::bytea[], $10::bigint[]) \
         ON CONFLICT (zone, slot) DO UPDATE SET id = excluded.id, revision = excluded.revision), \
     advanced AS (UPDATE nexus_store_zones SET revision = ($12::bigint[])[array_position($11::integer[], zone)], \
-        ids = ($13::bigint[])[array_position($11, zone)] WHERE zone = ANY ($11)) ",
+        ids = ($13::bigint[])[array_position($11, zone)] WHERE zone = ANY ((SELECT $11)::integer[])) ",
     count_write!(),
     " RETURNING writes"
 );

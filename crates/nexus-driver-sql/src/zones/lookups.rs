@@ -81,8 +81,10 @@ async fn work(readers: Arc<Readers>, waiting: Arc<Mutex<mpsc::Receiver<Lookup>>>
 }
 
 async fn fetch(readers: &Readers, zones: &[i32], keys: &[Bytes]) -> Result<Values> {
-    // With `= ANY`, a plan prepared for an empty table would read every row of the zone.
-    const ROWS: &str = "SELECT place - 1, r.* FROM unnest($1::integer[], $2::bytea[]) WITH ORDINALITY a (zone, key, place), \
+    // With `= ANY`, a plan prepared for an empty table would read every row of the zone. The
+    // subqueries hide the number of keys, so that the server keeps one plan even for a few.
+    const ROWS: &str = "SELECT place - 1, r.* FROM unnest((SELECT $1::integer[]), (SELECT $2::bytea[])) \
+        WITH ORDINALITY a (zone, key, place), \
         LATERAL (SELECT value, revision FROM nexus_store_rows WHERE zone = a.zone AND key = a.key LIMIT 1) r";
     let read = query_as::<_, (i64, Vec<u8>, i64)>(ROWS)
         .bind(zones)

@@ -46,7 +46,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
     loop {
         // The tree is out of the namespace, so files that an attached store has under the same
         // names are not part of it.
-        match without_write_through(session.purge_all_queued()).await {
+        match without_write_through(Box::pin(session.purge_all_queued())).await {
             Ok(()) => {
                 backoff.reset();
                 session.zone.detached.notified().await;

@@ -8,6 +8,7 @@
 //! by an inode's path, and the commit is guarded by the inode still having that path.
 
 mod aging;
+mod buffered_attributes;
 mod deferred;
 mod draft;
 mod entries;
@@ -192,12 +193,12 @@ impl Session {
         durability: Durability,
     ) -> Result<Stat> {
         if let Some(size) = set.size.take() {
-            self.resize(ino, size, durability).await?;
+            Box::pin(self.resize(ino, size, durability)).await?;
         }
-        if set.modified.is_some()
-            && let Some(file) = self.zone.handles.get(ino.0)
+        if let Some(file) = self.zone.handles.get(ino.0)
+            && file.may_overwrite(&set).await
         {
-            // Flush first, or a later write-back would overwrite the modification time.
+            // Flush first, or a later write-back would overwrite the change.
             file.write_back(self).await?;
         }
         if set != SetAttributes::default() {

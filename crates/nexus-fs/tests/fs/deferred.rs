@@ -1,9 +1,18 @@
 //! Applies deferred changes as a mount does that repeats its calls, stalls, or cheats.
 
-use nexus_fs::{At, DeferredAction, DeferredChange, Ino, NewInode, NewKind, ZoneConfig};
-use nexus_kernel::{Kind, Timestamp};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_fs::{
+    At, DeferredAction, DeferredChange, Ino, NewInode, NewKind, OpenMode, Replace, Session,
+    WriteOptions, Zone, ZoneConfig,
+};
+use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
+use nexus_service_api::{Action, Authorizer, Context, Target};
 
 use crate::deltas::Bench;
+use crate::support::{memory_stores, open_with, put, text};
 
 fn change(sequence: u64, ino: u64, action: DeferredAction) -> DeferredChange {
     DeferredChange {
@@ -104,4 +113,169 @@ async fn a_change_is_refused_if_it_would_harm_another_file() {
     let after_a_loss = apply(2, vec![change(3, own + 2, make("later", ""))]);
     let lost = after_a_loss.await.unwrap_err();
     assert_eq!((lost.kind(), lost.fact("sequence")), (Kind::Conflict, None));
+}
+
+/// Returns a zone with these files, and two clients of it.
+async fn two_clients(paths: &[&str]) -> (Zone, [Session; 2]) {
+    two_clients_of(
+        open_with(&memory_stores(), ZoneConfig::default()).await,
+        paths,
+    )
+    .await
+}
+
+async fn two_clients_of(zone: Zone, paths: &[&str]) -> (Zone, [Session; 2]) {
+    let clients = ["holder", "other"].map(|id| {
+        let mut context = Context::system();
+        context.request_id = Some(id.into());
+        zone.session(context)
+    });
+    for &path in paths {
+        let options = WriteOptions {
+            parents: true,
+            ..WriteOptions::default()
+        };
+        let written = clients[1].write(path, b"text".to_vec().into(), options);
+        written.await.unwrap();
+    }
+    (zone, clients)
+}
+
+async fn ino_of(files: &Session, path: &str) -> Ino {
+    files.stat(path, At::Latest).await.unwrap().ino
+}
+
+async fn is_leased_to(files: &Session, path: &str) -> bool {
+    let top = ino_of(files, path).await;
+    files.lease_existing_subtree(top).await.unwrap().is_some()
+}
+
+#[tokio::test]
+async fn a_lease_has_only_the_attributes_that_cannot_change_without_a_recall() {
+    let paths = ["/d/below/file", "/d/linked", "/d/plain", "/d/written"];
+    let (_zone, [holder, other]) = two_clients(&paths).await;
+    let linked = ino_of(&other, "/d/linked").await;
+    let link = other.link_at(linked, Ino::ROOT, "link", Durability::Relaxed);
+    link.await.unwrap();
+    let written = ino_of(&other, "/d/written").await;
+    let handle = other
+        .open_handle(written, OpenMode::ReadWrite)
+        .await
+        .unwrap();
+
+    let top = ino_of(&holder, "/d").await;
+    let (_, leased) = holder.lease_existing_subtree(top).await.unwrap().unwrap();
+    let entries = leased.entries.iter();
+    let known: Vec<_> = entries.map(|it| (it.name(), it.stat.is_some())).collect();
+    let expected = [
+        ("below", false),
+        ("linked", false),
+        ("plain", true),
+        ("written", false),
+    ];
+    assert_eq!(known, expected);
+    holder.release_subtrees();
+    handle.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn an_existing_directory_is_not_leased_and_cached_by_two_clients_at_once() {
+    let (_zone, [holder, other]) = two_clients(&["/a/b/file", "/c/file"]).await;
+    let cached = ino_of(&other, "/a/b").await;
+    assert!(other.lease_directory(cached).await.unwrap().is_some());
+    assert!(!is_leased_to(&holder, "/a/b").await);
+    assert!(!is_leased_to(&holder, "/a").await);
+    assert!(!other.may_miss_deferred_changes());
+
+    assert!(is_leased_to(&holder, "/c").await);
+    let leased = ino_of(&other, "/c").await;
+    assert!(other.lease_directory(leased).await.unwrap().is_none());
+}
+
+/// A `Session` recalls nothing before it begins, like a request that is older than the lease.
+#[tokio::test]
+async fn a_commit_in_or_above_a_leased_directory_comes_after_the_deferred_changes() {
+    for (leased, from, to, refusal) in [
+        ("/", "file", "lock", Some(Kind::AlreadyExists)),
+        ("/a/b", "a", "moved", None),
+    ] {
+        let (_zone, [holder, other]) = two_clients(&["/a/b/file", "/file"]).await;
+        let first = holder.reserve_inodes(Ino::ROOT).await.unwrap().start;
+        assert!(is_leased_to(&holder, leased).await);
+        let (from, to) = ((Ino::ROOT, from), (Ino::ROOT, to));
+        let moving = other.rename_at(from, to, Replace::Refuse, Durability::Relaxed);
+        let answering = async {
+            assert!(holder.await_subtree_recall().await);
+            let changes = vec![change(1, first, make("lock", ""))];
+            holder.apply_deferred(first, 0, changes).await.unwrap();
+            holder.release_subtrees();
+        };
+        let (moved, ()) = tokio::join!(moving, answering);
+        assert_eq!(moved.err().map(|error| error.kind()), refusal);
+    }
+}
+
+#[tokio::test]
+async fn a_removal_that_outlives_its_lease_keeps_a_file_that_was_written_since() {
+    let (_zone, [holder, other]) = two_clients(&["/file", "/new"]).await;
+    let seen = holder.stat("/file", At::Latest).await.unwrap();
+    let (file, new) = (seen.ino.0, ino_of(&holder, "/new").await.0);
+    put(&other, "/file", "theirs").await;
+    let first = holder.reserve_inodes(Ino::ROOT).await.unwrap().start;
+    let apply = |late: DeferredChange, version: u64| {
+        holder.apply_deferred_expecting(first, 0, vec![late], HashMap::from([(1, version)]))
+    };
+    let remove = DeferredAction::Remove {
+        at: (Ino::ROOT, "file".into()),
+        directory: false,
+    };
+    let removal = change(1, file, remove);
+    for late in [
+        removal.clone(),
+        change(1, new, rename("new", "file", Some(file))),
+    ] {
+        let refused = apply(late, seen.version).await.unwrap_err();
+        assert_eq!(refused.kind(), Kind::Conflict);
+        assert_eq!(text(&holder, "/file").await, "theirs");
+    }
+    apply(removal, seen.version + 1).await.unwrap();
+    assert!(holder.stat("/file", At::Latest).await.is_err());
+}
+
+/// Allows everything, except that the holder may not do one thing with `/d/kept`.
+struct AllBut(Action);
+
+#[async_trait]
+impl Authorizer for AllBut {
+    async fn authorize(&self, who: &Context, action: Action, target: Target<'_>) -> Result<()> {
+        let is_holder = who.request_id.as_deref() == Some("holder");
+        if is_holder && action == self.0 && target.path == "/d/kept" {
+            return Err(Error::denied("this file is not yours"));
+        }
+        Ok(())
+    }
+
+    async fn visible(&self, _: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {
+        Ok(vec![true; targets.len()])
+    }
+
+    async fn sees_all_below(&self, _: &Context, _: Target<'_>) -> bool {
+        true
+    }
+}
+
+#[tokio::test]
+async fn a_directory_is_not_leased_to_a_key_that_may_not_change_one_of_its_entries() {
+    for action in [Action::Write, Action::Delete] {
+        let zone = Zone::open(
+            memory_stores(),
+            Arc::new(AllBut(action)),
+            ZoneConfig::default(),
+        );
+        let paths = ["/d/free", "/d/kept", "/e/free"];
+        let (_zone, [holder, other]) = two_clients_of(zone.await.unwrap(), &paths).await;
+        assert!(!is_leased_to(&holder, "/d").await);
+        assert!(!other.may_miss_deferred_changes());
+        assert!(is_leased_to(&holder, "/e").await);
+    }
 }

@@ -276,7 +276,7 @@ impl Table {
         }
     }
 
-    fn already_open(&self, point: Ino) -> Option<Arc<Entered>> {
+    pub(super) fn already_open(&self, point: Ino) -> Option<Arc<Entered>> {
         let zone = self.open.lock().get(&point).cloned()?;
         zone.last_use.store(self.next_use(), Ordering::Relaxed);
         Some(zone)

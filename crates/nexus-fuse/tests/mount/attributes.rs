@@ -2,11 +2,14 @@
 
 use std::fs::{self, File, FileTimes, OpenOptions, Permissions};
 use std::io::Write;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown, symlink};
+use std::os::unix::fs::{
+    MetadataExt, OpenOptionsExt, PermissionsExt, chown, fchown, lchown, symlink,
+};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
+use nexus_fs::{At, LogQuery};
 use rustix::fs::{CWD, FileType, Mode, XattrFlags};
 
 use crate::support::{Mounted, errno, memory_stores, names};
@@ -46,6 +49,58 @@ fn a_time_that_was_set_stays_when_the_file_is_closed() {
     let found = fs::metadata(mounted.path("a")).unwrap();
     assert_eq!(found.modified().unwrap(), time);
     assert_eq!(fs::read(mounted.path("a")).unwrap(), b"content");
+}
+
+/// Writes a new file and sets its attributes as `tar` does, and leaves it open.
+fn unpack(mounted: &Mounted, name: &str) -> File {
+    let mut options = File::options();
+    options.write(true).create_new(true).mode(0o600);
+    let mut file = options.open(mounted.path(name)).unwrap();
+    file.write_all(b"content").unwrap();
+    file.set_modified(UNIX_EPOCH).unwrap();
+    fchown(&file, Some(12), Some(34)).unwrap();
+    file.set_permissions(Permissions::from_mode(0o644)).unwrap();
+    file
+}
+
+#[test]
+fn the_attributes_of_a_new_file_are_committed_with_its_content() {
+    let mounted = Mounted::new(&memory_stores());
+    let session = mounted.session();
+    let file = unpack(&mounted, "a");
+    let open = file.metadata().unwrap();
+    assert_eq!(
+        (open.mode() & 0o7777, open.uid(), open.mtime()),
+        (0o644, 12, 0)
+    );
+    drop(file);
+    let stored = mounted.block_on(session.lstat("/a", At::Latest)).unwrap();
+    assert_eq!((stored.mode, stored.uid, stored.gid), (0o644, 12, 34));
+    assert_eq!((stored.size, stored.modified.0), (7, 0));
+    assert_eq!(
+        stored.changed.0,
+        open.ctime() * 1_000_000_000 + open.ctime_nsec()
+    );
+    let query = LogQuery {
+        path_prefix: Some("/a".into()),
+        ..LogQuery::default()
+    };
+    let log = mounted.block_on(session.log(query)).unwrap();
+    assert_eq!(log.records.len(), 2);
+}
+
+#[test]
+fn later_changes_replace_the_buffered_attributes() {
+    let mounted = Mounted::new(&memory_stores());
+    let session = mounted.session();
+    let stored = || mounted.block_on(session.lstat("/a", At::Latest)).unwrap();
+    let mut file = unpack(&mounted, "a");
+    file.write_all(b", and more").unwrap();
+    file.set_permissions(Permissions::from_mode(0o600)).unwrap();
+    assert_eq!((stored().mode, stored().uid), (0o600, 12));
+    drop(file);
+    assert_eq!((stored().mode, stored().size), (0o600, 17));
+    assert!(stored().modified.0 > 0);
 }
 
 /// git notes the attributes of an open file, and takes it for changed if they move.

@@ -63,6 +63,7 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Package>> {
                 .unwrap_or_default()
                 .to_owned(),
             files: own.collect(),
+            special: None,
         };
         // A skill that is nested in another skill has already been taken as part of the outer
         // skill.

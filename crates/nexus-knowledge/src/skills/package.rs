@@ -29,6 +29,8 @@ pub(super) struct Package {
     pub source: Option<String>,
     /// The content and the executable flag of each file, keyed by its path within the skill.
     pub files: BTreeMap<String, (Bytes, bool)>,
+    /// The path of one of those files that is a named pipe or a socket.
+    pub special: Option<String>,
 }
 
 pub(super) fn too_large() -> Error {
@@ -41,6 +43,7 @@ impl Package {
             path,
             source: None,
             files: [(MAIN.to_owned(), (main, false))].into(),
+            special: None,
         }
     }
 
@@ -114,10 +117,14 @@ impl Package {
             path,
             source: Some(real.clone()),
             files: BTreeMap::new(),
+            special: None,
         };
         for (entry, stat) in found {
             let name = below(&entry.path, &real).unwrap_or_default().to_owned();
             let executable = stat.mode & 0o100 != 0;
+            if stat.special.is_some() {
+                package.special = Some(name.clone());
+            }
             package.files.insert(name, (Bytes::new(), executable));
         }
         Ok((package, at))
@@ -151,6 +158,17 @@ impl Package {
             warnings.extend(new);
         }
         warnings
+    }
+
+    /// Refuses a skill whose copy would have an empty file in place of a named pipe or a socket.
+    pub(super) fn check_copyable(&self) -> Result<()> {
+        let Some(name) = &self.special else {
+            return Ok(());
+        };
+        let error = Error::invalid(
+            "a skill that contains a named pipe or socket cannot be copied; remove that file",
+        );
+        Err(error.with("skill", self.name()).with("file", name))
     }
 
     pub(super) fn name(&self) -> &str {

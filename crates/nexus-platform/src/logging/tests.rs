@@ -44,3 +44,41 @@ fn a_level_for_a_released_crate_applies_to_its_moved_code() {
     assert!(levels.would_enable("nexus_fs::history::undo", &Level::DEBUG));
     assert!(!levels.would_enable("nexus_fs::history::log", &Level::DEBUG));
 }
+
+#[test]
+fn the_fields_of_spans_are_logged_as_the_library_logs_them() {
+    let work = || {
+        let text = "a \"b\" \\ \n \u{1} é";
+        let _outer = tracing::info_span!("empty").entered();
+        let _inner = tracing::info_span!(
+            "request",
+            a = text,
+            b = %text,
+            c = ?text,
+            d = -1,
+            e = 2_u64,
+            f = 0.5,
+            g = f64::NAN,
+            h = true,
+            i = tracing::field::Empty,
+        )
+        .entered();
+        tracing::Span::current()
+            .record("h", false)
+            .record("i", "late");
+        tracing::info!("said");
+    };
+    let logs = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+    let [ours, theirs] = logs.each_ref().map(|log| {
+        let output = Arc::new(log.reopen().unwrap());
+        tracing_subscriber::fmt()
+            .with_writer(output)
+            .without_time()
+            .json()
+    });
+    tracing::subscriber::with_default(ours.fmt_fields(SpanFields).finish(), work);
+    tracing::subscriber::with_default(theirs.finish(), work);
+    let [ours, theirs] = logs.map(|log| std::fs::read_to_string(log.path()).unwrap());
+    assert!(ours.contains(r#""h":false,"i":"late""#), "{ours}");
+    assert_eq!(ours, theirs);
+}

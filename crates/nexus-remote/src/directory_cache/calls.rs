@@ -1,8 +1,11 @@
 //! Updates the cache from calls to the node. A response is cached only if nothing that it describes
 //! has changed while the call was in progress.
 
+use std::ops::Range;
+
 use nexus_fuse_engine::Name;
-use nexus_types::{DirEntry, Ino, Stat};
+use nexus_kernel::Timestamp;
+use nexus_types::{DirEntry, FileKind, Ino, Stat};
 use tokio::time::Instant;
 
 use super::{Cached, DirectoryCache, Listing, Overtaken, Streak, is_cacheable};
@@ -13,8 +16,8 @@ pub(crate) struct Call<'a> {
     number: u64,
     /// The inodes that the call changes.
     changes: Vec<Ino>,
-    /// The attributes that the first directory had before the change.
-    directory: Option<Stat>,
+    /// The attributes that the directories had before the change, as far as they were cached.
+    directories: Vec<Stat>,
     /// Whether the first name is known to be the only name of its inode, or the others to be free.
     is_sole_name: bool,
 }
@@ -28,7 +31,8 @@ impl DirectoryCache {
     /// Registers a call that changes names or an inode, and drops what that affects.
     pub(crate) fn begin_change(&self, names: &[Name<'_>], ino: Option<Ino>) -> Call<'_> {
         let mut cached = self.0.lock();
-        let directory = names.first().and_then(|name| cached.stat(name.0).cloned());
+        let directories = names.iter().filter_map(|name| cached.stat(name.0).cloned());
+        let directories: Vec<Stat> = directories.collect();
         let entry = |(directory, name): &Name<'_>| {
             let listing = cached.listing(*directory);
             listing.map(|listing| listing.entries.get(*name).copied())
@@ -52,7 +56,7 @@ impl DirectoryCache {
             cache: self,
             number,
             changes,
-            directory,
+            directories,
             is_sole_name,
         }
     }
@@ -93,8 +97,14 @@ impl Call<'_> {
         !overtaken.everything && !overtaken.inos.contains(&ino) && changing == own
     }
 
-    /// Caches a directory until its lease `ends`.
-    pub(crate) fn leased(&self, stat: Stat, parent: Ino, entries: Vec<DirEntry>, ends: Instant) {
+    /// Caches a directory for the term of its lease, which begins with the request.
+    pub(crate) fn leased(
+        &self,
+        stat: Stat,
+        parent: Ino,
+        entries: Vec<DirEntry>,
+        term: Range<Instant>,
+    ) {
         let (mut cached, directory) = (self.cache.0.lock(), stat.ino);
         if !self.is_current(&cached, directory) {
             return;
@@ -108,7 +118,9 @@ impl Call<'_> {
             parent: Some(parent),
             entries: names.collect(),
             special: special.collect(),
-            ends,
+            requested: term.start,
+            arrived: Instant::now(),
+            ends: term.end,
             opens: Streak::default(),
         };
         cached.listings.insert(directory, listing);
@@ -132,36 +144,63 @@ impl Call<'_> {
     }
 
     /// Records that the call has created an inode under the name that it changes.
-    pub(crate) fn made(&self, (directory, name): Name<'_>, new: &Stat) {
-        let mut cached = self.cache.0.lock();
-        if !self.is_current(&cached, directory) {
+    pub(crate) fn made(&self, name: Name<'_>, new: &Stat) {
+        self.named(name, new, true);
+        self.changed_entries(new.created);
+    }
+
+    /// Records that the call has added a hard link under the name that it changes.
+    pub(crate) fn linked(&self, name: Name<'_>, linked: &Stat) {
+        self.named(name, linked, false);
+        self.changed_entries(linked.changed);
+    }
+
+    /// Records that the call has renamed the first name that it changes to the second. `moved` is
+    /// what the commit left in the inode, if that is known.
+    pub(crate) fn renamed(&self, from: Name<'_>, to: Name<'_>, moved: Option<&Stat>) {
+        // If both names lead to the same inode, both stay.
+        if !self.is_sole_name || from == to {
             return;
         }
-        if let Some(listing) = cached.listings.get_mut(&directory) {
-            listing
-                .entries
-                .insert(name.into(), Some((new.ino, new.kind)));
-            listing.special.extend(new.special.map(|_| new.ino));
-            if self.is_current(&cached, new.ino) {
-                cached.cover(new.ino, directory, Some(new.clone()));
-            }
-        }
-        if let (Some(before), Some(covered)) = (&self.directory, cached.inodes.get_mut(&directory))
-        {
-            // The same commit set the times of the new entry and of its directory.
-            covered.stat = Some(Stat {
-                changed: before.changed.max(new.created),
-                modified: before.modified.max(new.created),
-                ..before.clone()
-            });
+        self.removed(from);
+        if let Some(moved) = moved.filter(|moved| !moved.mount) {
+            // Unless a lease covered the file before, the node may not have recalled its next change.
+            let is_exact = moved.kind == FileKind::File && self.changes.contains(&moved.ino);
+            self.named(to, moved, is_exact);
+            self.changed_entries(moved.changed);
         }
     }
 
-    /// Records that the call has renamed the first name that it changes to the second.
-    pub(crate) fn renamed(&self, from: Name<'_>, to: Name<'_>) {
-        // If both names lead to the same inode, both stay.
-        if self.is_sole_name && from != to {
-            self.removed(from);
+    /// Records the inode that a name leads to, and its attributes if they are exact.
+    fn named(&self, (directory, name): Name<'_>, stat: &Stat, is_exact: bool) {
+        let mut cached = self.cache.0.lock();
+        if self.is_current(&cached, directory)
+            && let Some(listing) = cached.listings.get_mut(&directory)
+        {
+            listing
+                .entries
+                .insert(name.into(), Some((stat.ino, stat.kind)));
+            listing.special.extend(stat.special.map(|_| stat.ino));
+            if self.is_current(&cached, stat.ino) {
+                cached.cover(stat.ino, directory, is_exact.then(|| stat.clone()));
+            }
+        }
+    }
+
+    /// Puts back the attributes of the directories. A commit gives them the same time as the inode
+    /// whose name it changes.
+    fn changed_entries(&self, time: Timestamp) {
+        let mut cached = self.cache.0.lock();
+        for before in &self.directories {
+            if self.is_current(&cached, before.ino)
+                && let Some(covered) = cached.inodes.get_mut(&before.ino)
+            {
+                covered.stat = Some(Stat {
+                    changed: before.changed.max(time),
+                    modified: before.modified.max(time),
+                    ..before.clone()
+                });
+            }
         }
     }
 

@@ -2,6 +2,8 @@
 //!
 //! When a program reads one small file after another, the mount opens the next files of the
 //! directory in one call. Each is kept with its cached attributes, so a recall drops both.
+//! When programs return to files that they have read, as compilers do with headers, those are opened
+//! ahead again, and each then serves any number of opens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +25,14 @@ const BYTES_MAX: u64 = 512 << 10;
 /// What the mount has done with a file's content under the current lease.
 pub(super) enum Content {
     Unread,
+    Read,
+    /// A file that the node does not open ahead stays in this state, and is not requested again.
     Requested,
-    Fetched(Box<OpenedAhead>),
-    /// The file was read, changed or fetched in vain, and is not opened ahead again.
+    Fetched {
+        file: Arc<OpenedAhead>,
+        is_used: bool,
+    },
+    /// The file was changed or fetched in vain, and is not opened ahead again.
     Seen,
 }
 
@@ -33,10 +40,12 @@ pub(super) enum Content {
 #[derive(Default)]
 pub(super) struct Streak {
     count: u32,
-    last: Option<Instant>,
+    last: Option<(Ino, Instant)>,
+    /// Whether files have been opened ahead for programs that had read them before.
+    is_repeated: bool,
 }
 
-/// A file that is open on the node. It is closed if it is dropped unused.
+/// A file that is open on the node. It is closed once it is dropped and no program shares its handle.
 pub(crate) struct OpenedAhead {
     pub(crate) opened: Opened,
     /// The file's prefetch generation from before it was requested.
@@ -54,22 +63,31 @@ impl Drop for OpenedAhead {
     }
 }
 
+impl Streak {
+    /// Notes an open, and returns whether the streak is long enough. Polling one file is no streak,
+    /// because that file is about to change.
+    fn note(&mut self, ino: Ino, may_be_fetched: bool) -> bool {
+        let last = self.last.replace((ino, Instant::now()));
+        match last.filter(|(_, time)| time.elapsed() < SOON) {
+            Some((other, _)) => self.count += u32::from(may_be_fetched && other != ino),
+            None => self.count = u32::from(may_be_fetched),
+        }
+        self.count >= STREAK_MIN
+    }
+}
+
 impl DirectoryCache {
     /// Notes that a program opens a file. Returns the files to open ahead now, starting with that
     /// one.
     pub(crate) fn plan_opens(&self, ino: Ino) -> Option<Vec<u64>> {
         let mut cached = self.0.lock();
         let directory = cached.inodes.get(&ino)?.by;
-        let is_unread = cached.is_small_and_unread(ino);
+        let history = cached.was_read(ino);
         let opens = &mut cached.listings.get_mut(&directory)?.opens;
-        let goes_on = opens
-            .last
-            .replace(Instant::now())
-            .is_some_and(|last| last.elapsed() < SOON);
-        opens.count = u32::from(is_unread) + if goes_on { opens.count } else { 0 };
-        if !is_unread || opens.count < STREAK_MIN {
+        if !opens.note(ino, history.is_some()) {
             return None;
         }
+        opens.is_repeated |= history?;
         let all = cached
             .listing(directory)?
             .entries
@@ -78,7 +96,7 @@ impl DirectoryCache {
             .map(|(ino, _)| *ino);
         let before = all.clone().take_while(|other| *other != ino);
         let next = all.skip_while(|other| *other != ino).chain(before);
-        let next = next.filter(|ino| cached.is_small_and_unread(*ino));
+        let next = next.filter(|ino| cached.was_read(*ino) == history);
         let mut bytes = 0;
         let next = next.take_while(|ino| {
             bytes += cached.stat(*ino).map_or(0, |stat| stat.size);
@@ -91,34 +109,69 @@ impl DirectoryCache {
         Some(planned)
     }
 
-    /// Keeps a planned file, unless it has changed or was opened since it was planned.
+    /// Keeps a planned file, unless it has changed since it was planned.
     pub(crate) fn keep_opened(&self, file: OpenedAhead) {
         let (mut cached, now) = (self.0.lock(), &file.opened.stat);
         if let Some(covered) = cached.inodes.get_mut(&Ino(now.ino))
             && let (Content::Requested, Some(known)) = (&covered.content, &covered.stat)
             && (known.version, known.modified) == (now.version, now.modified)
         {
-            covered.content = Content::Fetched(Box::new(file));
+            covered.content = Content::Fetched {
+                file: Arc::new(file),
+                is_used: false,
+            };
         }
     }
 
-    /// Removes a file that was opened ahead. Returns it if its lease still holds.
-    pub(crate) fn take_opened(&self, ino: Ino) -> Option<Box<OpenedAhead>> {
+    /// Notes that a file is read. Returns it if it was opened ahead in this prefetch generation, and
+    /// its lease still holds. It is kept for further opens if programs reread its directory's files.
+    pub(crate) fn use_opened(&self, ino: Ino, generation: u64) -> Option<Arc<OpenedAhead>> {
         let mut cached = self.0.lock();
-        match std::mem::replace(&mut cached.inodes.get_mut(&ino)?.content, Content::Seen) {
-            Content::Fetched(file) => cached.stat(ino).and(Some(file)),
-            _ => None,
-        }
+        let is_leased = cached.stat(ino).is_some();
+        let listing = cached.listing(cached.inodes.get(&ino)?.by);
+        let is_repeated = listing.is_some_and(|it| it.opens.is_repeated);
+        let content = &mut cached.inodes.get_mut(&ino)?.content;
+        let file = match content {
+            Content::Fetched { file, .. } => Some(Arc::clone(file)),
+            Content::Unread => None,
+            Content::Read | Content::Requested | Content::Seen => return None,
+        };
+        let file = file.filter(|it| is_leased && it.generation == Some(generation));
+        *content = match &file {
+            Some(file) if is_repeated => Content::Fetched {
+                file: Arc::clone(file),
+                is_used: true,
+            },
+            _ => Content::Read,
+        };
+        file
+    }
+
+    /// Drops a file if it is still kept with this handle.
+    pub(crate) fn expire_opened(&self, ino: Ino, handle: Option<u64>) {
+        let mut cached = self.0.lock();
+        let Some(covered) = cached.inodes.get_mut(&ino) else {
+            return;
+        };
+        covered.content = match &covered.content {
+            Content::Fetched { file, .. } if file.opened.handle != handle => return,
+            Content::Fetched { is_used: true, .. } => Content::Read,
+            Content::Fetched { is_used: false, .. } => Content::Seen,
+            _ => return,
+        };
     }
 }
 
 impl Cached {
-    fn is_small_and_unread(&self, ino: Ino) -> bool {
-        self.inodes
-            .get(&ino)
-            .is_some_and(|it| matches!(it.content, Content::Unread))
-            && self.stat(ino).is_some_and(|stat| {
-                stat.kind == FileKind::File && stat.size < u64::from(HEAD_BYTES)
-            })
+    /// Returns whether a file was read under the current lease, or `None` if it may not be opened
+    /// ahead.
+    fn was_read(&self, ino: Ino) -> Option<bool> {
+        let stat = self.stat(ino)?;
+        let is_small = stat.kind == FileKind::File && stat.size < u64::from(HEAD_BYTES);
+        match self.inodes.get(&ino)?.content {
+            Content::Unread if is_small => Some(false),
+            Content::Read if is_small => Some(true),
+            _ => None,
+        }
     }
 }

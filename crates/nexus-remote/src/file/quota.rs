@@ -47,6 +47,11 @@ impl Extent {
 }
 
 impl OpenFile {
+    /// Returns the size of the file, including the writes that the node has not accepted.
+    pub(crate) async fn size(&self) -> u64 {
+        self.state.lock().await.extent.size
+    }
+
     /// Checks a write against the quota. Before refusing it, queries the node again, because space
     /// may have been freed.
     pub(super) async fn admit(&self, state: &mut State, write: &Piece) -> Result<()> {

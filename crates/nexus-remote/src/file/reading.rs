@@ -63,6 +63,10 @@ impl OpenFile {
         if let Some(bytes) = head {
             return Ok(bytes);
         }
+        let writer = self.shared.open.writer(self.ino);
+        if let Some(bytes) = writer.and_then(|it| it.read_unsent(offset, length)) {
+            return Ok(bytes);
+        }
         self.shared.open.send(self.ino).await?;
         match self.read_fetched(generation, offset, length).await {
             Some(bytes) => Ok(bytes),

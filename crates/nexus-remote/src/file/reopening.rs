@@ -85,6 +85,9 @@ impl OpenFile {
                 Piece::Truncate(size) => successor.truncate(size).await?,
             }
         }
+        if let Some((set, _)) = state.deferred.take() {
+            successor.set_attributes(set).await?;
+        }
         state.is_changed = false;
         Ok(())
     }

@@ -46,13 +46,10 @@ impl RemoteVolume {
             let opening = open_ahead(self.inodes.clone(), Arc::clone(&self.shared), inos);
             drop(timeout(AHEAD_FOR, tokio::spawn(opening)).await);
         }
-        let file = self.cache().take_opened(ino);
-        let mut file =
-            file.filter(|it| it.generation == Some(generation) && !self.is_being_written(ino))?;
-        Some(Opened {
-            handle: file.opened.handle.take(),
-            ..file.opened.clone()
-        })
+        let file = self.cache().use_opened(ino, generation)?;
+        let handle = file.opened.handle?;
+        let is_shared = !self.is_being_written(ino) && self.shared.open.share_handle(handle);
+        is_shared.then(|| file.opened.clone())
     }
 }
 
@@ -65,7 +62,9 @@ async fn open_ahead(inodes: Inodes, shared: Arc<Shared>, inos: Vec<u64>) {
         .iter()
         .map(|ino| (*ino, shared.prefetching.generation(*ino)))
         .collect();
+    let mut fetched = Vec::new();
     for opened in inodes.open_ahead(inos).await.unwrap_or_default() {
+        fetched.push((Ino(opened.stat.ino), opened.handle));
         let files = Arc::clone(&shared.open);
         if let Some(handle) = opened.handle {
             files.add_handle(handle);
@@ -81,8 +80,8 @@ async fn open_ahead(inodes: Inodes, shared: Arc<Shared>, inos: Vec<u64>) {
     tokio::spawn(async move {
         sleep(AHEAD_FOR).await;
         if let Some(leases) = leases.upgrade() {
-            for ino in generations.into_keys() {
-                leases.cache.take_opened(Ino(ino));
+            for (ino, handle) in fetched {
+                leases.cache.expire_opened(ino, handle);
             }
         }
     });

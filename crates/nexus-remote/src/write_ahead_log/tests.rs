@@ -104,6 +104,18 @@ fn a_call_is_the_same_until_it_is_answered() {
 }
 
 #[test]
+fn a_large_write_is_not_copied_to_merge_a_small_one() {
+    let mut wal = WriteAheadLog::new(0);
+    let large = Bytes::from(vec![7; JOINED_BYTES_MAX]);
+    let end = large.len() as u64;
+    wal.put(0, large.clone());
+    wal.put(end, bytes("one"));
+    wal.put(end + 3, bytes("two"));
+    let pieces = vec![Piece::Put(0, large), Piece::Put(end, bytes("onetwo"))];
+    assert_eq!(wal.next(), Next::Call(1, pieces));
+}
+
+#[test]
 fn a_call_has_so_many_bytes_and_no_more() {
     let mut wal = WriteAheadLog::new(0);
     let piece = Bytes::from(vec![7; 1800 << 10]);
@@ -270,4 +282,36 @@ fn an_append_that_grows_after_a_loss_ends_elsewhere() {
     wal.lost();
     node.take(&mut wal);
     assert_eq!(node.draft, b"start a b");
+}
+
+#[test]
+fn every_range_of_a_new_file_is_read_from_its_unsent_writes() {
+    let (mut node, mut wal) = (Node::default(), WriteAheadLog::new(0));
+    for piece in [
+        Piece::Put(3, bytes("abcd")),
+        Piece::Append(bytes("ef")),
+        Piece::Append(bytes("g")),
+        Piece::Put(1, bytes("HIJ")),
+        Piece::Truncate(5),
+        Piece::Truncate(7),
+        Piece::Append(bytes("k")),
+        Piece::Put(10, bytes("l")),
+    ] {
+        node.write(&piece);
+        match piece {
+            Piece::Put(offset, data) => wal.put(offset, data),
+            Piece::Append(data) => wal.append(data),
+            Piece::Truncate(size) => wal.truncate(size),
+        }
+        let size = node.draft.len();
+        for offset in 0..13_usize {
+            for length in 0..13_usize {
+                let read = wal.read_if_all_unsent(offset as u64, length);
+                let expected = &node.draft[offset.min(size)..(offset + length).min(size)];
+                assert_eq!(read.as_deref(), Some(expected), "{offset} {length}");
+            }
+        }
+    }
+    wal.next();
+    assert_eq!(wal.read_if_all_unsent(0, 1), None);
 }

@@ -2,6 +2,7 @@
 //! anything else happens to it, it is handed over: opened on the node, with its unflushed writes.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -27,6 +28,8 @@ pub(super) struct Draft {
     ino: Ino,
     since: Instant,
     stage: Mutex<Stage>,
+    /// The number of opens that share the draft. It changes only while `stage` is locked.
+    opens: AtomicUsize,
 }
 
 enum Stage {
@@ -46,6 +49,7 @@ impl Draft {
             ino,
             since: Instant::now(),
             stage: Mutex::new(Stage::Writing(BytesMut::new(), true)),
+            opens: AtomicUsize::new(1),
         }
     }
 
@@ -55,6 +59,16 @@ impl Draft {
 
     pub(super) fn age(&self) -> Duration {
         self.since.elapsed()
+    }
+
+    /// Counts another open if nothing has been written yet, as when a program creates a temporary
+    /// file and then copies to its path. Returns whether it did.
+    pub(super) async fn share_if_empty(&self) -> bool {
+        let stage = self.stage.lock().await;
+        let is_empty = matches!(&*stage, Stage::Writing(bytes, _) if bytes.is_empty());
+        self.opens
+            .fetch_add(usize::from(is_empty), Ordering::Relaxed);
+        is_empty
     }
 
     /// Hands the file over. The file's own calls report a failure.
@@ -156,7 +170,12 @@ impl Draft {
         let (ino, action) = (self.ino, DeferredAction::Fill(content.clone()));
         let fill = |subtrees: &mut Subtrees, _, _| {
             let stat = Some(subtrees.stat(ino)?.clone());
-            Some(Deferred { ino, action, stat })
+            Some(Deferred {
+                ino,
+                action,
+                stat,
+                removed_version: None,
+            })
         };
         if self.behind.defer(&self.by, ino, fill).await.is_none() {
             return self.flush_on_node(stage).await;
@@ -174,6 +193,10 @@ impl Draft {
     pub(super) async fn close(&self) -> Result<()> {
         let mut stage = self.stage.lock().await;
         let flushed = self.flush_stage(&mut stage).await;
+        if self.opens.load(Ordering::Relaxed) > 1 {
+            self.opens.fetch_sub(1, Ordering::Relaxed);
+            return flushed;
+        }
         self.behind.state.lock().drafts.remove(&self.ino);
         match std::mem::replace(&mut *stage, Stage::Closed) {
             Stage::OnNode(file) => flushed.and(file.close().await),

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_fuse_engine::VolumeFile;
 use nexus_kernel::{Result, Revision};
-use nexus_types::{FileLock, Ino};
+use nexus_types::{FileLock, Ino, SetAttributes};
 use parking_lot::Mutex;
 
 use super::draft::Draft;
@@ -167,6 +167,10 @@ impl VolumeFile for BehindFile {
 
     async fn move_writes_to(&self, successor: &dyn VolumeFile) -> Result<()> {
         self.remote().await?.move_writes_to(successor).await
+    }
+
+    async fn set_attributes(&self, set: SetAttributes) -> Result<()> {
+        self.remote().await?.set_attributes(set).await
     }
 
     async fn close(self: Arc<Self>) -> Result<()> {

@@ -6,13 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use nexus_client::LeasedDirectory;
+use nexus_fuse_engine::{Coverage, Name};
 use nexus_kernel::{Result, Timestamp};
-use nexus_types::{Ino, Record, Stat};
+use nexus_types::{DirEntry, Ino, Record, Stat};
+use parking_lot::MutexGuard;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::state::{Behind, State};
+use super::state::{Behind, INODES_MAX, State};
+use super::streak::Streak;
 use super::subtrees::Subtrees;
+use crate::convert;
 use crate::node_clock::NodeClock;
 
 /// The leases are released after this time without a deferred change.
@@ -33,6 +38,7 @@ pub(super) struct Lease {
     phase: Phase,
     pub(super) reservation: Option<Reservation>,
     paused_until: Option<Instant>,
+    streak: Streak,
 }
 
 #[derive(Default)]
@@ -48,6 +54,7 @@ struct Held {
     /// The first leased directory.
     top: Ino,
     clock: NodeClock,
+    since: Instant,
     used: Instant,
     ended: Arc<Notify>,
 }
@@ -116,18 +123,43 @@ impl Lease {
 }
 
 impl State {
+    /// Covers the directories of the local copy. A move of a directory above a new one is not
+    /// recalled, and is left to the change feed, so that deferred changes wait for no lookup.
+    pub(super) fn coverage(&self, name: Name<'_>) -> Option<Coverage> {
+        let Phase::Held(held) = &self.lease.phase else {
+            return None;
+        };
+        let adopted_at = self.subtrees.adopted_at(name.0);
+        self.subtrees.has_directory(name.0).then(|| Coverage {
+            since: adopted_at.unwrap_or(held.since.into_std()),
+            top: Ino::ROOT,
+            entry: self.subtrees.entry(name).map(|(ino, _)| ino),
+        })
+    }
+
     /// Drops the local copy. The leases are released once the node has everything.
     pub(super) fn end_lease(&mut self) {
         if let Phase::Held(held) = &self.lease.phase {
             held.ended.notify_one();
             (self.lease.phase, self.lease.reservation) = (Phase::Ending, None);
-            self.subtrees = Subtrees::default();
+            self.lease.streak = Streak::default();
             self.unopened.clear();
         }
+        self.subtrees = Subtrees::default();
     }
 }
 
 impl Behind {
+    /// Locks the state, and first drops a copy that has been idle. A mount that was paused or cut
+    /// off thus stops using its copy before the node stops waiting for it.
+    pub(super) fn current(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        if matches!(&state.lease.phase, Phase::Held(held) if held.used.elapsed() >= IDLE) {
+            state.end_lease();
+        }
+        state
+    }
+
     /// Tries to lease a directory that the volume has just created.
     pub(super) async fn try_lease(self: &Arc<Self>, directory: &Stat) {
         let Ok(_turn) = self.turn.try_lock() else {
@@ -138,26 +170,90 @@ impl Behind {
         }
         let lease = self.remote.inodes().lease_subtree(directory.ino.0);
         let answer = timeout(CALL_TIMEOUT, lease).await;
-        let mut state = self.state.lock();
+        let mut state = self.current();
         let Ok(Ok(Some(now))) = answer else {
             tracing::debug!(?answer, "the node granted no lease on a new directory");
             return state.lease.pause();
         };
+        if self.note_grant(&mut state, directory.ino, now) {
+            state.subtrees.add_top(directory.clone());
+        }
+    }
+
+    /// Notes that a name in a directory is about to change, and tries to lease the directory if
+    /// many changes follow each other. Nothing else may change its entries meanwhile.
+    pub(super) async fn before_change_in(self: &Arc<Self>, directory: Ino) {
+        let is_wanted = {
+            let mut state = self.current();
+            let is_leased = state.subtrees.has_directory(directory);
+            state.lease.streak.note_change(is_leased)
+        };
+        if is_wanted {
+            Box::pin(self.try_adopt(directory)).await;
+        }
+    }
+
+    async fn try_adopt(self: &Arc<Self>, directory: Ino) {
+        let Ok(_turn) = self.turn.try_lock() else {
+            return;
+        };
+        {
+            let mut state = self.state.lock();
+            if !state.lease.may_request() {
+                return;
+            }
+            state.subtrees.expect_listing();
+        }
+        let requested = Instant::now();
+        let lease = self.remote.inodes().lease_existing_subtree(directory.0);
+        let answer = timeout(CALL_TIMEOUT, lease).await;
+        let mut state = self.current();
+        let overtaken = state.subtrees.take_overtaken();
+        let Ok(Ok(Some((now, listed)))) = answer else {
+            tracing::debug!(%directory, "the node granted no lease on an existing directory");
+            return state.lease.streak.note_answer(false);
+        };
+        if !self.note_grant(&mut state, directory, now) {
+            return;
+        }
+        let listing = listed.and_then(|listed| listing_of(listed).ok());
+        state.lease.streak.note_answer(listing.is_some());
+        let Some((stat, mut entries)) = listing else {
+            return;
+        };
+        // The node may have given up waiting for an answer that is late.
+        let is_usable = requested.elapsed() < IDLE && state.subtrees.len() < INODES_MAX;
+        let Some(overtaken) = overtaken.filter(|_| is_usable) else {
+            return state.end_lease();
+        };
+        let open = &self.remote.shared().open;
+        for entry in &mut entries {
+            // A node that has restarted does not know this mount's writers.
+            if overtaken.contains(&entry.ino) || open.writer(entry.ino.0).is_some() {
+                entry.stat = None;
+            }
+        }
+        state.subtrees.adopt(stat, entries);
+    }
+
+    /// Begins to hold a lease that the node has granted. Returns false if the leases are ending.
+    fn note_grant(self: &Arc<Self>, state: &mut State, top: Ino, now: Timestamp) -> bool {
         match state.lease.phase {
-            Phase::Ending => return,
+            Phase::Ending => return false,
             Phase::Held(_) => state.lease.note_use(),
             Phase::None => {
                 let ended = Arc::new(Notify::new());
                 tokio::spawn(Arc::clone(self).hold(Arc::clone(&ended)));
                 state.lease.phase = Phase::Held(Held {
-                    top: directory.ino,
+                    top,
                     clock: NodeClock::starting_at(now),
+                    since: Instant::now(),
                     used: Instant::now(),
                     ended,
                 });
             }
         }
-        state.subtrees.add_top(directory.clone());
+        true
     }
 
     /// Reserves inode numbers if there are none. If that fails, the leases end.
@@ -188,7 +284,7 @@ impl Behind {
     }
 
     /// Ends the leases if another client has changed a leased subtree without a recall. The node's
-    /// own services do that, and so does anybody after the node has stopped waiting for this mount.
+    /// own services can do that, and so can anybody after the node has stopped waiting for this mount.
     pub(super) fn heard(&self, record: &Result<Record>) {
         let mut state = self.state.lock();
         let is_local = |ino: Ino| state.subtrees.stat(ino).is_some();
@@ -249,4 +345,10 @@ impl Behind {
             }
         }
     }
+}
+
+fn listing_of(leased: LeasedDirectory) -> Result<(Stat, Vec<DirEntry>)> {
+    let entries = leased.entries.into_iter().map(convert::entry);
+    let entries = entries.collect::<Result<_>>()?;
+    Ok((Stat::try_from(leased.stat)?, entries))
 }

@@ -35,6 +35,7 @@ pub(super) struct Outbox {
 
 struct Queued {
     change: DeferredChange,
+    removed_version: Option<u64>,
     by: Caller,
     reservation: u64,
     since: Instant,
@@ -46,6 +47,8 @@ pub(super) struct Batch {
     pub(super) reservation: u64,
     pub(super) after: u64,
     pub(super) changes: Vec<DeferredChange>,
+    /// The versions that the changes expect to remove, by sequence number.
+    pub(super) versions: HashMap<u64, u64>,
 }
 
 impl Outbox {
@@ -54,6 +57,7 @@ impl Outbox {
         (by, reservation): (&Caller, u64),
         ino: Ino,
         action: DeferredAction,
+        removed_version: Option<u64>,
         time: Timestamp,
     ) {
         let action = match action {
@@ -72,6 +76,7 @@ impl Outbox {
             .extend(affected(&change).map(|ino| (ino, change.sequence)));
         self.queue.push_back(Queued {
             change,
+            removed_version,
             by: by.clone(),
             reservation,
             since: Instant::now(),
@@ -129,6 +134,10 @@ impl Outbox {
             has_room && queued.reservation == first.reservation && queued.by == first.by
         };
         let changes = self.queue.iter().take(BATCH_CHANGES_MAX).take_while(joins);
+        let changes: Vec<&Queued> = changes.collect();
+        let versions = changes
+            .iter()
+            .filter_map(|it| Some((it.change.sequence, it.removed_version?)));
         let (reservation, applied) = self.applied;
         let batch = Batch {
             by: first.by.clone(),
@@ -138,7 +147,8 @@ impl Outbox {
             } else {
                 0
             },
-            changes: changes.map(|queued| queued.change.clone()).collect(),
+            changes: changes.iter().map(|queued| queued.change.clone()).collect(),
+            versions: versions.collect(),
         };
         self.in_flight = batch.changes.len();
         Some(batch)

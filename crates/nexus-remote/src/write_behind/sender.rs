@@ -99,7 +99,10 @@ impl Behind {
 
 async fn apply(by: &RemoteVolume, batch: &Batch) -> Result<()> {
     let inodes = by.inodes();
-    let apply = |_| inodes.apply_deferred(batch.reservation, batch.after, batch.changes.clone());
+    let apply = |_| {
+        let (changes, versions) = (batch.changes.clone(), batch.versions.clone());
+        inodes.apply_deferred_expecting(batch.reservation, batch.after, changes, versions)
+    };
     with_retries(by.shared().patience, apply).await
 }
 

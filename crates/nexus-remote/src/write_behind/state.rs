@@ -16,7 +16,7 @@ use super::subtrees::{Deferred, Subtrees};
 use crate::volume::RemoteVolume;
 
 /// The leases are given up when the local copy has this many inodes.
-const INODES_MAX: usize = 1 << 17;
+pub(super) const INODES_MAX: usize = 1 << 17;
 /// The most new files that are open without the node knowing. Each holds up to 1 MiB.
 const DRAFTS_MAX: usize = 64;
 
@@ -68,7 +68,7 @@ impl Behind {
         self.state.lock().subtrees.stat(within)?;
         self.wait_until(|outbox| !outbox.is_full()).await;
         self.reserve().await;
-        let mut guard = self.state.lock();
+        let mut guard = self.current();
         let state = &mut *guard;
         let (now, reservation) = (state.lease.now()?, state.lease.reservation.as_mut()?);
         let deferred = change(&mut state.subtrees, now, reservation.peek()?)?;
@@ -79,9 +79,10 @@ impl Behind {
             _ => {}
         }
         let sender = (by.caller(), reservation.first());
+        let (action, version) = (deferred.action.clone(), deferred.removed_version);
         state
             .outbox
-            .push(sender, deferred.ino, deferred.action.clone(), time);
+            .push(sender, deferred.ino, action, version, time);
         if let (DeferredAction::Make { .. }, Some(stat)) = (&deferred.action, &deferred.stat)
             && stat.kind == FileKind::File
         {
@@ -140,6 +141,14 @@ impl Behind {
     pub(super) async fn hand_over(&self, ino: Ino) {
         self.state.lock().subtrees.forget_file(ino);
         self.settle(ino).await;
+    }
+
+    /// Awaits a call that changes an inode on the node or opens it for writing. Its directory may be
+    /// leased during the call, with the attributes from before.
+    pub(super) async fn on_node<T>(&self, ino: Ino, call: impl Future<Output = T> + Send) -> T {
+        let result = call.await;
+        self.state.lock().subtrees.forget_file(ino);
+        result
     }
 
     pub(super) fn draft(&self, ino: Ino) -> Option<Arc<Draft>> {

@@ -12,23 +12,37 @@ use http::uri::Authority;
 use http::{Extensions, Method, Uri, Version};
 use nexus_api::{AddS3Host, ask};
 use nexus_dispatch::s3_gateway::S3Call;
-use nexus_kernel::Kind;
 use nexus_service_api::Context;
 use s3s::host::{S3Host, VirtualHost};
 use s3s::path::check_bucket_name;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::call::Buckets;
-use super::errors::to_s3;
+
+/// The parameters that clients send for a bucket, and never for an object.
+const OF_BUCKETS: [&str; 10] = [
+    "delete",
+    "delimiter",
+    "encoding-type",
+    "list-type",
+    "location",
+    "marker",
+    "max-keys",
+    "prefix",
+    "versioning",
+    "versions",
+];
 
 /// Where a request names its bucket. The request carries this as an extension.
 #[derive(Clone)]
 pub(crate) enum Address {
     Host(String),
     Path,
-    /// In the path, unless one of these buckets exists, with which the host name begins. The name is new
-    /// to a credential that was created without a host, and is added to it.
-    Doubtful(Vec<String>, AddS3Host),
+    /// In the path for certain, at a name that is new to a credential without a host and is added to it.
+    Proved(AddS3Host),
+    /// Probably in the path, at such a name. The request may only read and create, and is refused if one
+    /// of these buckets exists, with which the host name begins.
+    Doubtful(Vec<String>),
     /// In the path, or it is one of these, with which the host name begins. The request is refused.
     Unknown(Vec<String>),
 }
@@ -73,18 +87,16 @@ impl Address {
             return Self::Path;
         }
         let buckets = Vec::from_iter(splits.iter().map(|it| it.0.to_owned()));
-        let may_be_endpoint =
-            buckets.is_empty() || below_known.is_none() && !lacks_bucket(&head.uri);
-        match credential.filter(|_| !is_fixed && may_be_endpoint) {
-            Some(it) => Self::Doubtful(
-                buckets,
-                ask!(AddS3Host {
+        match credential.filter(|_| !is_fixed) {
+            Some(it) if buckets.is_empty() || is_path_style(head) => {
+                Self::Proved(ask!(AddS3Host {
                     key_id: it.key_id,
                     host
-                }),
-            ),
+                }))
+            }
+            Some(_) if !lacks_bucket(&head.uri) => Self::Doubtful(buckets),
             None if buckets.is_empty() => Self::Path,
-            None => Self::Unknown(buckets),
+            _ => Self::Unknown(buckets),
         }
     }
 
@@ -109,31 +121,31 @@ impl Address {
         let mut all = vec![uri.path().split('/').nth(1).unwrap_or_default()];
         match self {
             Self::Host(bucket) => return vec![bucket.as_str()],
-            Self::Doubtful(others, _) | Self::Unknown(others) => {
+            Self::Doubtful(others) | Self::Unknown(others) => {
                 all.extend(others.iter().map(String::as_str));
             }
-            Self::Path => {}
+            Self::Path | Self::Proved(_) => {}
         }
         all
     }
 
     /// Refuses a request that may be meant for another bucket than the one in its path. Call it only
     /// after the signature has been verified, because it may add a name to the credential.
-    pub(crate) async fn check(&self, call: &dyn S3Call, who: &Context, is_read: bool) -> S3Result {
+    pub(crate) async fn check(&self, call: &dyn S3Call, who: &Context) -> S3Result {
         match self {
             Self::Host(_) | Self::Path => Ok(()),
-            Self::Unknown(_) => Err(ambiguous()),
-            Self::Doubtful(buckets, request) => {
-                Box::pin(check_absent(call, who, buckets)).await?;
-                Box::pin(remember(call, who, request.clone(), is_read)).await
+            Self::Proved(request) => {
+                Box::pin(remember(call, who, request.clone())).await;
+                Ok(())
             }
+            Self::Doubtful(buckets) => Box::pin(check_absent(call, who, buckets)).await,
+            Self::Unknown(_) => Err(ambiguous()),
         }
     }
 }
 
 async fn check_absent(call: &dyn S3Call, who: &Context, names: &[String]) -> S3Result {
-    let zone = call.unaudited(who.clone());
-    let buckets = Buckets { zone };
+    let buckets = Buckets::new(call.unaudited(who.clone()));
     let absent = [S3ErrorCode::NoSuchBucket, S3ErrorCode::AccessDenied];
     for name in names {
         match buckets.stat(name).await {
@@ -145,22 +157,12 @@ async fn check_absent(call: &dyn S3Call, who: &Context, names: &[String]) -> S3R
     Ok(())
 }
 
-/// Adds a name to a credential. A read continues if the zone cannot store the name at present.
-async fn remember(call: &dyn S3Call, who: &Context, request: AddS3Host, is_read: bool) -> S3Result {
+/// Adds a name to a credential. If that fails, the name stays doubtful until the next proof.
+async fn remember(call: &dyn S3Call, who: &Context, request: AddS3Host) {
     // The request's fences must not apply, because they could take this change to another site.
     let zone = call.unaudited(Context::new(Arc::clone(&who.principal)));
-    let Err(error) = zone.call(request).await else {
-        return Ok(());
-    };
-    call.report(&error);
-    match error.kind() {
-        Kind::InvalidArgument => Err(s3_error!(InvalidRequest, "{}", error.message())),
-        _ if is_read => Ok(()),
-        _ => Err(to_s3(error.with(
-            "next",
-            "the credential could not store this new host name; try again, or create a credential at \
-             this endpoint",
-        ))),
+    if let Err(error) = zone.call(request).await {
+        call.report(&error);
     }
 }
 
@@ -179,6 +181,17 @@ fn ambiguous() -> S3Error {
         "the node does not know this host name, which may begin with a bucket; create a credential \
          with `nexus --url ENDPOINT s3 credentials`, using the endpoint of this client"
     )
+}
+
+/// Returns whether the path is one name, and the query shows that this is a bucket and not a key.
+fn is_path_style(head: &Parts) -> bool {
+    !head.uri.path().trim_matches('/').is_empty()
+        && !has_key(&head.uri)
+        && parameters(&head.uri).any(|(name, value)| match &*name {
+            "uploads" => head.method == Method::GET,
+            "x-id" => value.ends_with("Bucket") || value == "ListObjects",
+            other => OF_BUCKETS.contains(&other),
+        })
 }
 
 /// Returns whether the query names an operation for which the path is too short to hold a bucket.

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use super::requests::Connection;
 use super::{Gateway, Lane};
 use crate::connection::{accept, client_io, refuse};
+use crate::repolling::repolling;
 use crate::request_body::complete_or_failing;
 use crate::tls::{self, Stream, Tls};
 
@@ -68,7 +69,7 @@ impl Gateway {
     pub(super) fn spawn(&self, serving: BoxFuture<'static, Result<(), BoxError>>) {
         let cut_off = self.cut_off.child_token();
         tokio::spawn(async move {
-            if let Some(Err(error)) = cut_off.run_until_cancelled(serving).await {
+            if let Some(Err(error)) = cut_off.run_until_cancelled(repolling(serving)).await {
                 tracing::debug!(error, "a connection failed");
             }
         });

@@ -47,7 +47,7 @@ pub(super) fn router(table: &'static [Served]) -> Router {
     router
 }
 
-async fn answer(
+pub(super) async fn answer(
     shared: Shared,
     served: &'static Served,
     mut request: http::Request<Body>,

@@ -5,6 +5,7 @@
 //! separately, with a codec that sends pre-encoded messages.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -20,11 +21,15 @@ use nexus_types::{ChangeKind, Record};
 use tonic::{Request, Response, Status};
 
 use super::{Answers, status};
+use crate::observe::RequestId;
 use crate::pausing::streamed;
 use crate::shared::Shared;
 
 /// The default message size limit of gRPC clients.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
+/// How long a watch rests after commits that all have its own request id, as a mount's commits do.
+/// The watcher knows them already, and would otherwise be woken once more for each of its changes.
+const REST_AFTER_OWN: Duration = Duration::from_millis(5);
 
 /// Streams the commits of the feed, one message each, until the node stops.
 pub(super) async fn watch(
@@ -34,21 +39,31 @@ pub(super) async fn watch(
     let mut zone = shared.client_of(request.extensions(), None)?;
     let notes = zone.take_notes();
     let pause = request.extensions().get().cloned();
+    let id = request.extensions().get::<RequestId>().cloned();
     let Raw(request) = Raw::<WatchRequest>::decode(request.into_inner())?;
     let in_parts = request.in_parts;
     let (feed, ended) = streamed(zone.call(parse(request)?).await?, &shared, pause);
-    let batches = stream::try_unfold(feed, move |mut feed| async move {
+    let batches = stream::try_unfold((feed, id, false), move |(mut feed, id, rests)| async move {
+        if rests {
+            tokio::time::sleep(REST_AFTER_OWN).await;
+        }
         let batch = feed.next().await.map_err(status)?;
+        let rests = id.as_ref().is_some_and(|id| is_made_by(&batch, id));
         let mut messages = encoded(&batch);
         if in_parts && messages.0.iter().any(|one| one.len() > MESSAGE_BYTES_MAX) {
             let parts = batch.records().iter().cloned().flat_map(record_in_parts);
             messages = Arc::new(Messages(parts.map(message).collect()));
         }
         let each = (0..messages.0.len()).map(move |number| Ok(messages.0[number].clone()));
-        Ok::<_, Status>(Some((stream::iter(each), feed)))
+        Ok::<_, Status>(Some((stream::iter(each), (feed, id, rests))))
     });
     let messages = batches.try_flatten().take_until(ended.cancelled_owned());
     Ok((messages.boxed(), notes.left_out.clone()))
+}
+
+fn is_made_by(batch: &FeedBatch, id: &RequestId) -> bool {
+    let mut records = batch.records().iter();
+    records.all(|record| record.request_id.as_deref() == Some(&*id.0))
 }
 
 /// Moves the mounts that a watch leaves out into the headers of its response.

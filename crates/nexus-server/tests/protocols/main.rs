@@ -28,6 +28,7 @@ mod parsing;
 mod parts;
 mod points;
 mod rates;
+mod repolling;
 mod resets;
 mod rest;
 mod rest_content;

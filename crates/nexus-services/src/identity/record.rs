@@ -22,7 +22,7 @@ pub(super) struct Record {
     pub(super) master: Option<String>,
     /// The host at which the clients of an S3 credential reach the node.
     pub(super) s3_host: Option<String>,
-    /// The hosts at which an S3 credential without `s3_host` was created and has been used.
+    /// The hosts at which an S3 credential without `s3_host` was created or has proved path style.
     pub(super) s3_seen_at: Vec<String>,
 }
 

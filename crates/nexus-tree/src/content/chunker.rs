@@ -57,14 +57,14 @@ impl Chunk {
     }
 }
 
-/// Splits chunks off the start of `window` and shows their bytes to `each`. Returns only the
-/// chunks whose boundaries later bytes cannot change, or all chunks if `end` is true.
+/// Splits chunks off the start of `window`, and shows each to `each` before it looks for the next.
+/// Returns only the chunks whose boundaries later bytes cannot change, or all chunks if `end` is true.
 pub(crate) fn cut(
     sizes: ChunkSizes,
     algorithm: HashAlgorithm,
-    mut window: Bytes,
+    window: Bytes,
     end: bool,
-    mut each: impl FnMut(&[u8]),
+    mut each: impl FnMut(&Chunk),
 ) -> Vec<Chunk> {
     let cutter = FastCDC::new(
         &window,
@@ -72,16 +72,15 @@ pub(crate) fn cut(
         sizes.bytes_average,
         sizes.bytes_max,
     );
-    let mut lengths: Vec<usize> = cutter.map(|chunk| chunk.length).collect();
-    if !end {
-        // The last boundary may only be the end of the buffer.
-        lengths.pop();
-    }
-    let chunks = lengths.into_iter().map(|length| {
-        let bytes = window.split_to(length);
-        each(&bytes);
+    let ranges = cutter.map(|found| found.offset..found.offset + found.length);
+    // The last boundary may only be the end of the buffer.
+    let ranges = ranges.filter(|range| end || range.end < window.len());
+    let chunks = ranges.map(|range| {
+        let bytes = window.slice(range);
         let etag = Etag::of(algorithm, &bytes);
-        Chunk { etag, bytes }
+        let chunk = Chunk { etag, bytes };
+        each(&chunk);
+        chunk
     });
     chunks.collect()
 }

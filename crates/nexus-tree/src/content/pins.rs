@@ -65,6 +65,14 @@ impl Pinned {
     pub(crate) fn committed(&self) {
         self.is_committed.store(true, Ordering::Relaxed);
     }
+
+    /// Takes over the pins of `other`.
+    pub(super) fn with(mut self, mut other: Self) -> Self {
+        self.locks.append(&mut other.locks);
+        self.all = other.all.take().or(self.all.take());
+        self.abandoned = other.abandoned.take().or(self.abandoned.take());
+        self
+    }
 }
 
 impl Drop for Pinned {

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use futures::StreamExt;
+use futures::channel::mpsc::{UnboundedReceiver, unbounded};
+use futures::future::{ok, try_join};
 use futures::stream::{FuturesUnordered, TryStreamExt};
 use nexus_kernel::{ByteStream, Durability, Guard, Op, Result, Txn};
 
@@ -165,6 +167,20 @@ impl ContentStore {
         }
         Ok(())
     }
+
+    /// Pins and stores chunks as they arrive, like [`put_all`](Self::put_all).
+    fn put_arriving(&self, chunks: UnboundedReceiver<Chunk>) -> Compiled<'_, Pinned> {
+        let puts = chunks.map(move |chunk| self.pin_and_put(chunk));
+        let pins = puts.buffer_unordered(UPLOADS_MAX);
+        Box::pin(pins.try_fold(Pinned::default(), |all, one| ok(all.with(one))))
+    }
+
+    async fn pin_and_put(&self, chunk: Chunk) -> Result<Pinned> {
+        let (Chunk { etag, bytes }, mut pinned) = (chunk, Pinned::default());
+        self.pins.pin(&mut pinned, &etag).await;
+        self.put_blob(&etag, bytes, Durability::Relaxed).await?;
+        Ok(pinned)
+    }
 }
 
 /// An upload of a large content, chunk by chunk. It can be continued after
@@ -281,6 +297,7 @@ impl Upload {
         })
     }
 
+    /// Cuts a window into chunks, and stores each while the following ones are cut.
     async fn put_chunks(
         &self,
         store: &ContentStore,
@@ -288,16 +305,16 @@ impl Upload {
         end: bool,
     ) -> Result<(OutlineHasher, Vec<Chunk>, Pinned)> {
         let (sizes, algorithm, mut whole) = (store.sizes, store.algorithm, self.whole.clone());
-        let cut = compute(move || {
-            let chunks = cut(sizes, algorithm, window, end, |bytes| whole.update(bytes));
+        let (sender, arriving) = unbounded::<Chunk>();
+        let cutting = compute(move || {
+            let chunks = cut(sizes, algorithm, window, end, |chunk| {
+                // The receiver is gone only if the upload has failed.
+                drop(sender.unbounded_send(chunk.clone()));
+                whole.update(&chunk.bytes);
+            });
             (whole, chunks)
         });
-        let (whole, chunks) = cut.await?;
-        let mut pinned = Pinned::default();
-        for chunk in &chunks {
-            store.pins.pin(&mut pinned, &chunk.etag).await;
-        }
-        store.put_all(&chunks).await?;
+        let ((whole, chunks), pinned) = try_join(cutting, store.put_arriving(arriving)).await?;
         Ok((whole, chunks, pinned))
     }
 }

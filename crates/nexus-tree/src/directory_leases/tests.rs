@@ -70,6 +70,23 @@ async fn a_holder_that_stalls_delays_one_commit_by_a_second() {
     assert!(recall.unwrap().everything);
 }
 
+/// A request that has waited for a holder's subtree lease must not wait for that holder again.
+#[tokio::test(start_paused = true)]
+async fn nobody_waits_for_a_holder_that_has_been_silent_for_a_second() {
+    let (leases, holder, other) = (DirectoryLeases::default(), client("a"), client("b"));
+    leases.cover(&holder, &[5, 6], &[1, 2]);
+    advance(RECALL_TIMEOUT).await;
+    assert_eq!(
+        wait_of(&leases, &other, &change(&[5])).await,
+        Duration::ZERO
+    );
+    assert_eq!(leases.await_recall(&holder, 0).await.unwrap().inos, [5]);
+    assert_eq!(
+        wait_of(&leases, &other, &change(&[6])).await,
+        RECALL_TIMEOUT
+    );
+}
+
 #[tokio::test(start_paused = true)]
 async fn nobody_waits_for_a_holder_that_has_gone_or_whose_term_is_over() {
     let (leases, holder, other) = (DirectoryLeases::default(), client("a"), client("b"));
@@ -104,6 +121,21 @@ async fn what_the_holder_adds_to_a_directory_is_covered_and_not_recalled() {
         wait_of(&leases, &other, &change(&[7])).await,
         RECALL_TIMEOUT
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_of_a_holder_waits_for_the_recalls_of_earlier_commits() {
+    let (leases, holder, other) = (DirectoryLeases::default(), client("a"), client("b"));
+    leases.cover(&holder, &[5], &[1, 2]);
+    let (earlier, changed) = (leases.begin_commit(&other), change(&[5]));
+    let mut own = pin!(leases.recall(&holder, &changed));
+    assert!(poll!(&mut own).is_pending());
+    let mut theirs = pin!(leases.end_commit(earlier, &other, &changed));
+    assert!(poll!(&mut theirs).is_pending() && poll!(&mut own).is_pending());
+    let recall = leases.await_recall(&holder, 0).await.unwrap();
+    let mut confirming = pin!(leases.await_recall(&holder, recall.sequence));
+    assert!(poll!(&mut confirming).is_pending());
+    assert!(poll!(own).is_ready() && poll!(theirs).is_ready());
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,6 +8,7 @@ pub use nexus_types::FACT_KEYS;
 use crate::log::ChangeKind;
 pub use crate::metadata::KEYS_MAX;
 use crate::path::shown;
+use crate::records::InodeRecord;
 use crate::resolve::ResolvedPath;
 use crate::tx::Tx;
 use crate::types::SetAttributes;
@@ -36,11 +37,7 @@ pub async fn set_attributes_of(
     let ino = place.found()?.ino;
     let now = tx.now.0;
     let record = tx.inode_mut(ino).await?;
-    record.mode = set.mode.map_or(record.mode, |mode| mode & 0o7777);
-    record.uid = set.uid.unwrap_or(record.uid);
-    record.gid = set.gid.unwrap_or(record.gid);
-    record.accessed = set.accessed.map_or(record.accessed, |time| time.0);
-    record.modified = set.modified.map_or(record.modified, |time| time.0);
+    apply_attributes(record, set);
     record.changed = now;
     let parent = record.parent;
     if record.is_dir() && set.modified.is_some() {
@@ -48,6 +45,15 @@ pub async fn set_attributes_of(
     }
     tx.note(ChangeKind::AttributeChange, &place.path, ino, parent);
     Ok(ino)
+}
+
+/// Sets the mode, owner and times that `set` has.
+pub fn apply_attributes(record: &mut InodeRecord, set: &SetAttributes) {
+    record.mode = set.mode.map_or(record.mode, |mode| mode & 0o7777);
+    record.uid = set.uid.unwrap_or(record.uid);
+    record.gid = set.gid.unwrap_or(record.gid);
+    record.accessed = set.accessed.map_or(record.accessed, |time| time.0);
+    record.modified = set.modified.map_or(record.modified, |time| time.0);
 }
 
 pub(super) async fn set_metadata(

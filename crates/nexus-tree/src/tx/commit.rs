@@ -48,6 +48,11 @@ impl Tx<'_> {
         preparation: Option<&Preparation<'_>>,
     ) -> Result<Option<Committed>> {
         let caller = self.caller;
+        let leased = self.leased_by_others(self.logged_inos());
+        if !leased.is_empty() {
+            let leases = &caller.tree.subtree_leases;
+            Box::pin(leases.recall(&caller.context, Some(leased.as_slice()))).await;
+        }
         match self.try_commit(durability, preparation).await {
             // The transaction holds nothing any more, so the broker can commit.
             Err(error) => caller.tree.make_room_after(error).await.map(|()| None),
@@ -82,15 +87,12 @@ impl Tx<'_> {
         };
         // Keys and roles are service rows.
         let permissions = unmounts || !self.service_rows.is_empty();
+        // Assembling takes the changes out of the transaction.
+        let logged: Vec<u64> = self.logged_inos().collect();
         let txn = self.assemble(durability)?;
         let tree = Arc::clone(&self.caller.tree);
         if txn.ops.is_empty() {
-            let revision = match durability {
-                // There is nothing to write, but the state that the transaction found may not be
-                // durable yet.
-                Durability::Sync => tree.metastore.sync().await?,
-                Durability::Relaxed => tree.revision().await?,
-            };
+            let revision = revision_found(&tree, durability).await?;
             return Ok(Some(Committed::new(revision, self.inodes)));
         }
         self.check_size(&txn)?;
@@ -98,12 +100,16 @@ impl Tx<'_> {
         let guards = if debug { txn.guards.clone() } else { vec![] };
         let (view, author) = (self.view, &self.caller.context);
         let admitted = OptionFuture::from(may_pause.then(|| mounts.admit_commit())).await;
-        if !self.reserve_in_directories(&mut room).await? {
+        let has_room = self.reserve_in_directories(&mut room).await?;
+        // A subtree lease is either found here, or granted after this commit has ended.
+        let ticket = tree.directory_leases.begin_commit(author);
+        if !has_room || !self.leased_by_others(logged).is_empty() {
             return Ok(None);
         }
         let mut effect = self.into_effect(room, unmounts);
         effect.admitted = admitted;
         if let Some(preparation) = preparation {
+            drop(ticket);
             return Box::pin(preparation.store(&tree, txn, effect, intents)).await;
         }
         let (answer, effect) = InFlightCommit::new(&tree, txn, effect).answer().await;
@@ -117,7 +123,7 @@ impl Tx<'_> {
                 }
                 if !tree.directory_leases.is_empty() {
                     let changed = effect.for_leases(permissions);
-                    Box::pin(tree.directory_leases.recall(author, &changed)).await;
+                    Box::pin(tree.directory_leases.end_commit(ticket, author, &changed)).await;
                 }
                 Ok(Some(Committed::new(revision, effect.inodes)))
             }
@@ -128,6 +134,27 @@ impl Tx<'_> {
                 Ok(None)
             }
         }
+    }
+
+    /// Returns the inodes that the commit's changes name, and their directories.
+    fn logged_inos(&self) -> impl Iterator<Item = u64> {
+        self.changes.iter().flat_map(|it| [it.ino, it.parent])
+    }
+
+    /// Returns an inode of each other client whose subtree leases the commit must recall. Most
+    /// requests have recalled them already, but not one that began before the lease, a write
+    /// through an open file, a local mount or a service.
+    fn leased_by_others(&self, logged: impl IntoIterator<Item = u64>) -> Vec<u64> {
+        let (leases, author) = (&self.caller.tree.subtree_leases, &self.caller.context);
+        if !leases.are_held_by_others(author) {
+            return Vec::new();
+        }
+        let (mut inos, mut unlinked) = (Vec::from_iter(logged), Vec::new());
+        for ((parent, _), slot) in self.dentries.iter().filter(|(_, slot)| slot.is_changed()) {
+            inos.push(*parent);
+            unlinked.extend(slot.base.map(|(old, _)| old.ino));
+        }
+        leases.in_the_way(author, &inos, &unlinked)
     }
 
     /// Fails as soon as the steps so far cannot fit in one commit. Without this check, a short batch
@@ -214,6 +241,15 @@ impl Tx<'_> {
             erased: self.erased.inodes,
             _removals: self.removals,
         }
+    }
+}
+
+/// Returns the revision for a transaction that has nothing to write. The state that it has found may
+/// not be durable yet.
+async fn revision_found(tree: &Tree, durability: Durability) -> Result<Revision> {
+    match durability {
+        Durability::Sync => tree.metastore.sync().await,
+        Durability::Relaxed => tree.revision().await,
     }
 }
 
@@ -324,10 +360,13 @@ impl CommitEffects {
     fn for_leases(&self, permissions: bool) -> Changed {
         let dentries = self.dentries.iter().filter(|(_, slot)| slot.is_changed());
         let parents = dentries.clone().map(|((parent, _), _)| parent);
+        let unlinked = dentries
+            .clone()
+            .filter_map(|(_, slot)| Some(slot.base?.0.ino));
         let entries = dentries.filter_map(|((parent, _), slot)| Some((*parent, slot.now?.ino)));
         let inos = self.changed_inodes().chain(parents).chain(&self.touched);
         Changed {
-            inos: inos.copied().collect(),
+            inos: inos.copied().chain(unlinked).collect(),
             entries: entries.collect(),
             moves_directory: self.moves_directory || self.detaches,
             permissions,

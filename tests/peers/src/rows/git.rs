@@ -16,7 +16,7 @@ const FILES: usize = 2000;
 const FILES_PER_DIRECTORY: usize = 20;
 
 pub(super) fn measure(site: &Site, report: &mut Report) -> Result<()> {
-    for comparison in Comparison::all(site, site.options.juicefs_on_minio) {
+    for comparison in Comparison::all(site) {
         let (files, source) = (comparison.scaled(FILES), site.scratch()?);
         let source = source.path();
         generate(site, source, files).context("could not generate a repository")?;
@@ -45,11 +45,11 @@ pub(super) fn measure(site: &Site, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-fn status(site: &Site, clone: &Path) -> Result<()> {
+pub(super) fn status(site: &Site, clone: &Path) -> Result<()> {
     let changes = git(site, clone, &["status", "--porcelain"])?;
     ensure!(
         changes.is_empty(),
-        "the clone has changed since it was unmounted:\n{changes}"
+        "the checkout differs from its commit:\n{changes}"
     );
     Ok(())
 }
@@ -74,7 +74,7 @@ fn generate(site: &Site, folder: &Path, files: usize) -> Result<()> {
     Ok(())
 }
 
-fn git(site: &Site, folder: &Path, arguments: &[&str]) -> Result<String> {
+pub(super) fn git(site: &Site, folder: &Path, arguments: &[&str]) -> Result<String> {
     let mut command = site.command("git");
     command.env("GIT_CONFIG_NOSYSTEM", "1");
     // If a repository is missing, git must not find the checkout that contains the scratch folder.

@@ -2,13 +2,14 @@
 //!
 //! The read is cold on both sides: the mount is new, and the server's files are not in the page cache.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-use super::mounts::Comparison;
+use super::mounts::{Comparison, peak_memory};
 use crate::noise::noise;
 use crate::report::{MIB, Report, Unit, size};
 use crate::rounds::{alternate, timed};
@@ -17,11 +18,24 @@ use crate::site::Site;
 use crate::volume::{System, Volume};
 
 pub(super) fn measure(site: &Site, report: &mut Report) -> Result<()> {
-    for comparison in Comparison::all(site, true) {
+    for comparison in Comparison::all(site) {
         let content = noise(0, comparison.scaled(1024) * MIB);
         let figures = (figures(&content), Unit::BytesPerSecond);
         let systems = [System::Nexus, System::JuiceFsEverysec];
-        comparison.run(report, systems, figures, |volume| rates(volume, &content))?;
+        let peak = Cell::new(None);
+        comparison.run(report, systems, figures, |volume| {
+            let rates = rates(volume, &content)?;
+            peak.set(peak.get().max(volume.take_peak_memory()));
+            Ok(rates)
+        })?;
+        let mount = format!("{}{}", System::Nexus.name(), comparison.suffix());
+        let during = format!("the write and read of {}", size(content.len()));
+        peak_memory(
+            report,
+            &mount,
+            &during,
+            peak.get().context("no mount was measured")?,
+        );
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-use crate::report::{Report, Unit};
+use crate::report::{MIB, Report, Unit, size};
 use crate::rounds::alternate;
 use crate::site::Site;
 use crate::volume::System::{self, JuiceFsAlways, JuiceFsEverysec, Nexus, NexusRelaxed};
@@ -15,6 +15,12 @@ const PAIRS: [(System, System); 3] = [
     (Nexus, JuiceFsEverysec),
 ];
 
+/// The memory that a mount may use beyond its cache. No mount here is given `--cache`.
+const MEMORY_MAX: usize = 256 * MIB;
+
+/// The description of a row, and the function that returns its seconds on a volume.
+pub(super) type Row<'a> = (String, Box<dyn Fn(&Volume<'_>) -> Result<f64> + 'a>);
+
 /// The comparison of mounts at one delay.
 pub(super) struct Comparison<'site> {
     site: &'site Site,
@@ -23,7 +29,8 @@ pub(super) struct Comparison<'site> {
 
 impl<'site> Comparison<'site> {
     /// Returns a comparison for each chosen delay.
-    pub(super) fn all(site: &'site Site, on_minio: bool) -> impl Iterator<Item = Self> {
+    pub(super) fn all(site: &'site Site) -> impl Iterator<Item = Self> {
+        let on_minio = site.options.juicefs_on_minio;
         site.options.delays.iter().map(move |&delay| Self {
             site,
             network: Network { delay, on_minio },
@@ -39,6 +46,14 @@ impl<'site> Comparison<'site> {
         self.site.options.shrunk(full / divisor)
     }
 
+    /// Returns the words that follow the name of a system at this delay.
+    pub(super) fn suffix(&self) -> String {
+        match self.network.delay {
+            0 => String::new(),
+            delay => format!(", {delay} ms of delay"),
+        }
+    }
+
     /// Runs `workload` on a new volume of each system in each round. It returns one value for each
     /// name in `figures`.
     pub(super) fn run<const SYSTEMS: usize, const FIGURES: usize>(
@@ -48,10 +63,10 @@ impl<'site> Comparison<'site> {
         (figures, unit): ([String; FIGURES], Unit),
         workload: impl Fn(&Volume<'_>) -> Result<[f64; FIGURES]>,
     ) -> Result<()> {
-        let options = &self.site.options;
-        let (rounds, delay) = match self.network.delay {
-            0 => (options.rounds, String::new()),
-            delay => (options.delayed_rounds, format!(", {delay} ms of delay")),
+        let (options, delay) = (&self.site.options, self.suffix());
+        let rounds = match self.network.delay {
+            0 => options.rounds,
+            _ => options.delayed_rounds,
         };
         let medians = alternate(rounds, systems, |system| {
             Volume::start(self.site, system, self.network)
@@ -59,10 +74,7 @@ impl<'site> Comparison<'site> {
                 .with_context(|| format!("{}{delay}", system.name()))
         })?;
         let of = |system| Some(medians[systems.iter().position(|one| *one == system)?]);
-        let storage = match self.network.on_minio {
-            true => "MinIO",
-            false => "a local folder",
-        };
+        let storage = storage(self.network);
         for (index, figure) in figures.iter().enumerate() {
             for (nexus, peer) in PAIRS {
                 if let (Some(ours), Some(theirs)) = (of(nexus), of(peer)) {
@@ -76,5 +88,23 @@ impl<'site> Comparison<'site> {
     }
 }
 
-/// Every system, with Nexus and JuiceFS in turn.
+/// Returns where JuiceFS keeps its data.
+pub(super) fn storage(network: Network) -> &'static str {
+    match network.on_minio {
+        true => "MinIO",
+        false => "a local folder",
+    }
+}
+
+/// Adds the row for the highest resident memory of a mount process.
+pub(super) fn peak_memory(report: &mut Report, mount: &str, during: &str, bytes: usize) {
+    report.row(
+        &format!("{mount}: peak resident memory, in {during}"),
+        &size(bytes),
+        &format!("limit {}", size(MEMORY_MAX)),
+        &format!("{:.2}x as much", bytes as f64 / MEMORY_MAX as f64),
+    );
+}
+
+/// Both modes of `nexus mount` and of JuiceFS, in turn.
 pub(super) const ALL: [System; 4] = [Nexus, JuiceFsAlways, NexusRelaxed, JuiceFsEverysec];

@@ -14,7 +14,7 @@ use crate::site::Site;
 const FILES: usize = 500;
 
 pub(super) fn measure(site: &Site, report: &mut Report) -> Result<()> {
-    for comparison in Comparison::all(site, site.options.juicefs_on_minio) {
+    for comparison in Comparison::all(site) {
         let files = comparison.scaled(FILES);
         let contents: Vec<_> = (0..files).map(|file| noise(file, 4096)).collect();
         let figures = ["create + write 4 KiB + close", "rename", "unlink"]

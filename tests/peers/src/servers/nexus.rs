@@ -142,6 +142,13 @@ impl Store for Nexus {
     }
 }
 
+/// Builds `nexus-node mount` for the data in `folder`, without its mount point.
+pub(crate) fn mount_in_process(site: &Site, folder: &Path) -> Command {
+    let mut command = node(site, folder, 0);
+    command.arg("mount");
+    command
+}
+
 fn node(site: &Site, folder: &Path, index: usize) -> Command {
     let mut command = site.command(&site.options.node);
     command.arg("--data").arg(folder.join(index.to_string()));

@@ -102,7 +102,13 @@ fn last_number(line: &str) -> u64 {
 
 /// Returns how many requests a node has answered, without those that no program waits for.
 pub(super) fn round_trips(http: &Http) -> u64 {
-    const IGNORED: [&str; 3] = ["/metrics\"", "Inodes/Close\"", "Inodes/AwaitRecall\""];
+    const IGNORED: [&str; 5] = [
+        "/metrics\"",
+        "Inodes/Close\"",
+        "Inodes/AwaitRecall\"",
+        "Inodes/AwaitSubtreeRecall\"",
+        "Inodes/ApplyDeferred\"",
+    ];
     let metrics = http.get("/metrics").ok().text();
     let is_counted = |line: &&str| {
         line.starts_with("nexus_requests_total") && !IGNORED.iter().any(|it| line.contains(it))

@@ -1,8 +1,9 @@
 //! Checks that reading ahead and writing in the background never show a program wrong bytes.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
+use std::process::{Command, Stdio};
 
 use nexus_tests::{Home, Random};
 
@@ -76,5 +77,46 @@ fn a_later_mount_reads_a_content_from_the_cache_until_it_changes() {
         byte[0] == content[2 << 20]
     });
     drop(open);
+    remote.unmount();
+}
+
+/// Writes a new file, which bypasses the page cache, while it is also read and mapped.
+const WRITE_AND_WATCH: &str = r#"
+import mmap, os
+writer = os.open("new", os.O_CREAT | os.O_WRONLY)
+content = bytearray(os.urandom((2 << 20) + 100))
+assert os.write(writer, content) == len(content)
+reader, editor = os.open("new", os.O_RDONLY), os.open("new", os.O_RDWR)
+mapped = mmap.mmap(editor, 8192)
+assert mapped[:] == content[:8192]
+os.pwrite(writer, b"written", 5000)
+content[5000:5007] = b"written"
+assert mapped[:] == content[:8192]
+mapped[10:16] = content[10:16] = b"mapped"
+assert os.pread(reader, 8192, 0) == content[:8192]
+os.pwritev(writer, [b"end"], len(content), os.RWF_DSYNC)
+content += b"end"
+assert os.pread(reader, 3 << 20, 0) == content
+os.write(1, content)
+# The file stays open, because a close would flush it too.
+input()
+"#;
+
+#[test]
+fn a_new_file_shows_its_writes_to_readers_and_mappings_and_stores_a_synchronous_one() {
+    let home = Home::new();
+    let node = home.start();
+    let remote = Remote::mount(node.cli());
+    let mut python = Command::new("python3");
+    python.args(["-c", WRITE_AND_WATCH]);
+    python.current_dir(remote.root());
+    python.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = python.spawn().unwrap();
+    let mut content = vec![0; (2 << 20) + 103];
+    let said = child.stdout.as_mut().unwrap();
+    said.read_exact(&mut content).unwrap();
+    assert!(node.http().read("/new").ok().body == content);
+    child.stdin.take().unwrap().write_all(b"\n").unwrap();
+    assert!(child.wait().unwrap().success());
     remote.unmount();
 }

@@ -5,8 +5,9 @@
 use std::cell::Cell;
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_client::At;
 use nexus_tests::{Home, Node};
@@ -99,6 +100,59 @@ async fn the_attributes_of_a_new_file_before_its_close_are_those_that_it_keeps()
     }
     // Two a file, were the bytes sent before the close.
     assert!(requests(&node, &["Write"]) < 30);
+    remote.unmount();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn attributes_that_are_set_before_the_close_reach_the_node_with_the_writes() {
+    let home = Home::new();
+    let node = home.start();
+    let (remote, client) = (Remote::mount(node.cli()), node.client().await);
+    fs::create_dir(remote.path("new")).unwrap();
+    let set_mode = |file: &fs::File, mode| {
+        let permissions = fs::Permissions::from_mode(mode);
+        file.set_permissions(permissions).unwrap();
+    };
+    let begin = |name: &str| {
+        let mut options = fs::File::options();
+        options.write(true).create_new(true).mode(0o600);
+        let mut file = options.open(remote.path(&format!("new/{name}"))).unwrap();
+        file.write_all(b"first").unwrap();
+        file.set_modified(UNIX_EPOCH + Duration::from_secs(7))
+            .unwrap();
+        set_mode(&file, 0o755);
+        file
+    };
+
+    let file = begin("closed");
+    let here = file.metadata().unwrap();
+    drop(file);
+    let there = client.stat("/new/closed", At::latest()).await.unwrap();
+    assert_eq!((here.mode() & 0o7777, here.mtime()), (0o755, 7));
+    assert_eq!(
+        (there.mode, there.modified.0, there.size),
+        (0o755, 7_000_000_000, 5)
+    );
+    assert_eq!(
+        here.ctime() * 1_000_000_000 + here.ctime_nsec(),
+        there.changed.0
+    );
+
+    // A later write replaces the time, and a large one is sent before the close.
+    for (name, bytes) in [("small", 1), ("large", 3 << 20)] {
+        begin(name).write_all(&vec![1; bytes]).unwrap();
+        let path = format!("/new/{name}");
+        let there = client.stat(&path, At::latest()).await.unwrap();
+        assert_eq!((there.mode, there.size), (0o755, 5 + bytes as u64));
+        assert!(there.modified.0 > 7_000_000_000);
+    }
+
+    // Taking access away does not wait for the close.
+    let file = begin("private");
+    set_mode(&file, 0o700);
+    let there = client.stat("/new/private", At::latest()).await.unwrap();
+    assert_eq!((there.mode, there.modified.0), (0o700, 7_000_000_000));
+    drop(file);
     remote.unmount();
 }
 

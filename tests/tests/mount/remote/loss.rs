@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use nexus_tests::{Home, Node, Process, WAIT_MAX};
+use nexus_tests::{Cluster, Home, Node, Process, WAIT_MAX};
 
 use super::{EIO, Remote, errno};
 
@@ -109,6 +109,25 @@ fn writes_through_shared_memory_survive_restarts_of_the_node() {
     write_across_restarts(&["--shared-memory"]);
 }
 
+/// The leader has received some megabytes of both files, and has committed only the first part.
+#[test]
+fn a_stream_outlasts_a_failover() {
+    let mut cluster = Cluster::of(3);
+    let leader = cluster.leader(0);
+    let mounted = Remote::mount(cluster.cli_at_any());
+    let mut writer = Writer::start(mounted.root(), PROGRAM);
+    for order in ["sync", "write", "write"] {
+        writer.order(order);
+        writer.wait_until_it_says("done");
+    }
+    writer.order("write");
+    cluster.take(leader).kill();
+    writer.order("sync");
+    assert_eq!(writer.finish(), 2);
+    check(&cluster.http((leader + 1) % 3), 5);
+    mounted.unmount();
+}
+
 fn write_across_restarts(options: &[&str]) {
     let home = Home::new();
     let node = home.start();
@@ -129,6 +148,30 @@ fn write_across_restarts(options: &[&str]) {
     writer.order("write");
     assert_eq!(writer.finish(), 4);
     check(&http, 4);
+    mounted.unmount();
+    assert!(node.terminate().success());
+}
+
+/// After 64 MiB, the mount flushes in the background, and keeps only the later writes.
+#[test]
+fn a_long_stream_survives_a_kill_after_the_mount_has_flushed_its_start() {
+    const ROUNDS: usize = 36;
+    let home = Home::new();
+    let node = home.start();
+    let (address, http) = (node.address().to_owned(), node.http());
+    let mounted = Remote::mount(node.cli());
+    let mut writer = Writer::start(mounted.root(), PROGRAM);
+    for _ in 0..ROUNDS {
+        writer.order("write");
+        writer.wait_until_it_says("done");
+    }
+    node.kill();
+    let node = start_again(&home, &address);
+    let kept = http.read("/file").ok().body.len();
+    assert!(kept > 0, "nothing was flushed");
+    writer.order("write");
+    assert_eq!(writer.finish(), 1);
+    check(&http, ROUNDS + 1);
     mounted.unmount();
     assert!(node.terminate().success());
 }

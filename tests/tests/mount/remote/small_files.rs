@@ -66,6 +66,37 @@ fn a_revocation_reaches_the_files_that_were_fetched_ahead() {
     remote.unmount();
 }
 
+#[test]
+fn files_that_are_read_again_and_again_show_changes_and_outlive_their_names() {
+    let home = Home::new();
+    let node = home.start();
+    fill(&node, 8);
+    let remote = Remote::mount(node.cli());
+    (0..4).for_each(|_| read_the_first(&remote, 8));
+    let [closed, open] = [(); 2].map(|()| File::open(remote.path("d/005")).unwrap());
+    drop(closed);
+    node.http().write("/d/006", "THEIR").ok();
+    assert!(reads(&remote.path("d/006"), "THEIR"));
+    fs::write(remote.path("d/007"), "OURS!").unwrap();
+    assert!(reads(&remote.path("d/007"), "OURS!"));
+    node.http().remove("/d/005").ok();
+    eventually("the name goes", || !remote.path("d/005").exists());
+    assert_eq!(read_to_string(open).unwrap(), "d/005");
+    remote.unmount();
+}
+
+#[test]
+fn a_revocation_reaches_the_files_that_are_read_again_and_again() {
+    let home = Home::new();
+    let node = home.start();
+    fill(&node, 8);
+    let remote = Remote::mount(node.cli_with(&key(&node, "eve")));
+    (0..4).for_each(|_| read_the_first(&remote, 8));
+    ok(&node.cli(), "restrict /d");
+    fs::read(remote.path("d/005")).unwrap_err();
+    remote.unmount();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_node_opens_only_small_files_ahead_and_none_that_a_hook_would_hear_of() {
     let home = Home::new();

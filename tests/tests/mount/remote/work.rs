@@ -47,24 +47,44 @@ fn git_keeps_a_repository(options: &[&str]) {
 
 #[test]
 fn random_changes_of_names_do_what_they_do_on_a_disk() {
-    change_names_at_random(700, 1);
+    change_names_at_random(700, 1, 1);
 }
 
-/// Each round has a new directory, in which the mount defers changes until it moves a directory.
+/// Each round has a new directory, in which the mount defers changes.
 #[test]
 fn random_deferred_changes_do_what_they_do_on_a_disk() {
-    change_names_at_random(50, 20);
+    change_names_at_random(50, 20, 1);
+}
+
+/// The second mount finds the directories of the first.
+#[test]
+fn random_deferred_changes_in_existing_directories_do_what_they_do_on_a_disk() {
+    change_names_at_random(50, 6, 2);
 }
 
 /// Makes the same changes in a mount and on a disk, and compares the results and the final trees.
-fn change_names_at_random(steps: usize, rounds: usize) {
+fn change_names_at_random(steps: usize, rounds: usize, mounts: usize) {
     let home = Home::new();
     let node = home.start();
-    let mounted = Remote::mount_with(node.cli(), &["--relaxed"]);
     let disk = TempDir::with_prefix("nexus-oracle-").expect("it is writable");
-    let program = r#"
+    let disk = disk.path().display();
+    let script = |rounds: usize, seed: usize| {
+        format!("python3 - {disk} {steps} {rounds} {seed} <<'END'\n{RANDOM_CHANGES}\nEND")
+    };
+    for seed in 11..11 + mounts {
+        let mounted = Remote::mount_with(node.cli(), &["--relaxed"]);
+        sh(mounted.root(), &script(rounds, seed));
+        mounted.unmount();
+    }
+    // A new mount shows what the node has.
+    let mounted = Remote::mount(node.cli());
+    sh(mounted.root(), &script(0, 0));
+    mounted.unmount();
+}
+
+const RANDOM_CHANGES: &str = r#"
 import os, random, stat, sys
-random.seed(11)
+random.seed(int(sys.argv[4]))
 path = lambda: "/".join(random.choices("abcde", k=random.randint(1, 3)))
 content = lambda step: b"%d " % step * random.randrange(2000)
 def write(root, at, data, mode):
@@ -103,7 +123,10 @@ def compare(here, there):
 disk, steps, rounds = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 for round in range(rounds):
     here, there = f"./{round}", f"{disk}/{round}"
-    os.mkdir(here), os.mkdir(there)
+    if os.path.exists(there):
+        # Enough changes for the mount to lease existing directories.
+        for _ in range(9): write(here, "busy", b"", "xb"), os.unlink(f"{here}/busy")
+    else: os.mkdir(here), os.mkdir(there)
     for step in range(steps):
         what, change = operation(step)
         ours, theirs = outcome(change, here), outcome(change, there)
@@ -111,15 +134,6 @@ for round in range(rounds):
         if step % 50 == 49: compare(here, there)
 compare(".", disk)
 "#;
-    let disk = disk.path().display();
-    let script = |rounds| format!("python3 - {disk} {steps} {rounds} <<'END'\n{program}\nEND");
-    sh(mounted.root(), &script(rounds));
-    mounted.unmount();
-    // A new mount shows what the node has.
-    let mounted = Remote::mount(node.cli());
-    sh(mounted.root(), &script(0));
-    mounted.unmount();
-}
 
 /// Over the network, random operations give what they give on a disk, and git keeps a repository.
 #[test]

@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use nexus_tests::{Cli, Home, sh};
@@ -57,6 +58,24 @@ os.utime('top/below/1', (5, 7))";
     remote.unmount();
     node.cli().ok(["undo", "--session", "batch"]);
     assert_eq!(node.cli().ok(["ls", "/"]), "");
+}
+
+/// This is how uv installs a file that it cannot link.
+#[test]
+fn a_new_file_that_is_opened_twice_is_deferred_and_stays_open_until_its_last_close() {
+    let home = Home::new();
+    let node = home.start();
+    let remote = relaxed(node.cli());
+    fs::create_dir(remote.path("top")).unwrap();
+    let temporary = remote.path("top/temporary");
+    let first = File::create_new(&temporary).unwrap();
+    fs::write(&temporary, "copied").unwrap();
+    fs::rename(&temporary, remote.path("top/installed")).unwrap();
+    assert_eq!(requests(&node, &["Write", "Rename"]), 0);
+    first.write_all_at(b" and more", 6).unwrap();
+    drop(first);
+    assert_eq!(node.http().read("/top/installed").text(), "copied and more");
+    remote.unmount();
 }
 
 #[test]

@@ -4,8 +4,8 @@ use nexus_api::{self as api, convert};
 use nexus_fs::{At, NewInode, NewKind, SetAttributes};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_proto::v1::{
-    DirectoryEntry, FileKind, FileLock, Finish, KeyPresence, MakeRequest,
-    SetInodeAttributesRequest, Stat,
+    DeferredAttributes, DirectoryEntry, FileKind, FileLock, Finish, KeyPresence, LeasedDirectory,
+    MakeRequest, SetInodeAttributesRequest, Stat,
 };
 use nexus_proto::{Field, Wire};
 
@@ -35,6 +35,17 @@ pub(super) fn attributes(request: &SetInodeAttributesRequest) -> SetAttributes {
         modified: request.modified_ns.map(Timestamp),
         ..request.{mode, uid, gid, size}
     })
+}
+
+pub(super) fn deferred_attributes(set: DeferredAttributes) -> SetAttributes {
+    SetAttributes {
+        mode: set.mode,
+        uid: set.uid,
+        gid: set.gid,
+        accessed: set.accessed_ns.map(Timestamp),
+        modified: set.modified_ns.map(Timestamp),
+        size: None,
+    }
 }
 
 /// Returns the name and the description of the inode to create.
@@ -67,6 +78,14 @@ pub(super) fn entry(entry: nexus_fs::DirEntry) -> DirectoryEntry {
         ino: entry.ino.0,
         kind: entry.kind.give(),
         stat: entry.stat.map(stat),
+    }
+}
+
+pub(super) fn leased(directory: nexus_fs::LeasedDirectory) -> LeasedDirectory {
+    LeasedDirectory {
+        stat: Some(stat(directory.stat)),
+        parent: directory.parent.0,
+        entries: directory.entries.into_iter().map(entry).collect(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use nexus_dispatch::requests::Raw;
-use nexus_fs::{Ino, OpenMode};
+use nexus_fs::{Ino, OpenMode, SetAttributes};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_proto::OPEN_AHEAD_MAX;
 use nexus_proto::v1::*;
@@ -176,6 +176,7 @@ pub(super) async fn open(call: &Call, ino: Ino, mode: OpenMode, head: u32) -> Re
         handle: Some(call.zone()?.handles.insert(&call.files, handle)?),
         head,
         size_max,
+        leased: None,
     })
 }
 
@@ -184,19 +185,32 @@ async fn write(
     Raw(request): Raw<WriteHandleRequest>,
 ) -> Result<Raw<WriteHandleResponse>> {
     let open = call.zone()?.handles.get(&call.files, request.handle)?;
-    write_at(&open, request, None).await.map(Raw)
+    write_at(&call, &open, request, None, None).await.map(Raw)
 }
 
-/// Applies a write that was made at `time`, or now.
+/// Applies a write that was made at `time`, or now, and the attributes that were changed after it.
 async fn write_at(
+    call: &Call,
     open: &Open,
     request: WriteHandleRequest,
     time: Option<Timestamp>,
+    attributes: Option<(SetAttributes, Timestamp)>,
 ) -> Result<WriteHandleResponse> {
     let finish = messages::finish(request.finish)?;
     let written = written(open, request.sequence, request.pieces).await?;
     if let Some(time) = time {
         open.handle.date_writes(time).await?;
+    }
+    match (attributes, finish) {
+        (None, _) => {}
+        // After a restart, the client would resend the unflushed writes, but not the attributes.
+        (Some((set, _)), Finish::Unspecified) => {
+            let durability = nexus_kernel::Durability::Sync;
+            call.files
+                .setattr(open.handle.ino(), set, durability)
+                .await?;
+        }
+        (Some((set, changed)), _) => open.handle.flush_with(set, changed).await?,
     }
     match finish {
         Finish::Unspecified => {}
@@ -215,10 +229,18 @@ async fn write_and_get_attributes(
         handles.lockers.get(&call.files, locker)?;
     }
     let open = handles.get(&call.files, write.handle)?;
-    let written = write_at(&open, write, request.written_ns.map(Timestamp)).await?;
+    let (time, changed) = (
+        request.written_ns.map(Timestamp),
+        Timestamp(request.changed_ns),
+    );
+    let attributes = request
+        .attributes
+        .map(|set| (messages::deferred_attributes(set), changed));
+    let written = write_at(&call, &open, write, time, attributes).await?;
     Ok(Raw(WriteAndGetAttributesResponse {
         written: Some(written),
         stat: Some(messages::stat(open.handle.stat().await?)),
+        attributes_set: attributes.is_some(),
     }))
 }
 

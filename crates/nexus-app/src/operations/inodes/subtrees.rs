@@ -1,7 +1,7 @@
 //! Handlers for subtree leases, and for the changes that a remote mount defers under them.
 
 use nexus_dispatch::requests::Raw;
-use nexus_fs::{DeferredAction, Ino, NewInode, SetAttributes};
+use nexus_fs::{DeferredAction, Ino, NewInode};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_proto::v1::deferred_change::Action;
 use nexus_proto::v1::*;
@@ -10,9 +10,15 @@ use super::{Table, messages};
 
 pub(super) fn serve(table: &mut Table) {
     table.serve_message(|call, Raw(request): Raw<LeaseSubtreeRequest>| async move {
-        let now = call.files.lease_subtree(Ino(request.ino)).await?;
-        let now_ns = now.map(|now| now.0);
-        Ok(Raw(SubtreeLease { now_ns }))
+        let top = Ino(request.ino);
+        let (now, directory) = match request.existing {
+            true => call.files.lease_existing_subtree(top).await?.unzip(),
+            false => (call.files.lease_subtree(top).await?, None),
+        };
+        Ok(Raw(SubtreeLease {
+            now_ns: now.map(|now| now.0),
+            directory: directory.map(messages::leased),
+        }))
     });
     table.serve_message(|call, _: Raw<AwaitSubtreeRecallRequest>| async move {
         crate::audit::note_wait(true);
@@ -30,11 +36,13 @@ pub(super) fn serve(table: &mut Table) {
         Ok(Raw(ReservedInodes { first, end }))
     });
     table.serve_message(|call, Raw(request): Raw<ApplyDeferredRequest>| async move {
+        let version = |it: &DeferredChange| Some((it.sequence, it.removed_version?));
+        let versions = request.changes.iter().filter_map(version).collect();
         let changes = request.changes.into_iter().map(change);
         let changes = changes.collect::<Result<_>>()?;
         let (reservation, after) = (request.reservation, request.after);
         call.files
-            .apply_deferred(reservation, after, changes)
+            .apply_deferred_expecting(reservation, after, changes, versions)
             .await?;
         Ok(Raw(ApplyDeferredResponse {}))
     });
@@ -79,13 +87,8 @@ fn action_of(action: Action) -> Result<DeferredAction> {
             to: (Ino(rename.to_parent), rename.to_name),
             replaced: rename.replaced.map(Ino),
         },
-        Action::SetAttributes(set) => DeferredAction::SetAttributes(SetAttributes {
-            mode: set.mode,
-            uid: set.uid,
-            gid: set.gid,
-            accessed: set.accessed_ns.map(Timestamp),
-            modified: set.modified_ns.map(Timestamp),
-            size: None,
-        }),
+        Action::SetAttributes(set) => {
+            DeferredAction::SetAttributes(messages::deferred_attributes(set))
+        }
     })
 }

@@ -1,6 +1,7 @@
 //! Applies the changes that a remote mount has deferred, each as a commit of its own and at most
 //! once.
 
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::forks::is_forked;
 use crate::session::Session;
 use crate::steps::{ATTEMPTS_MAX, ByInode, Child, Step, TORN_MAX};
 use crate::tx::Tx;
-use crate::types::{DeferredAction, DeferredChange, EntryName, Ino, Replace};
+use crate::types::{DeferredAction, DeferredChange, EntryName, Ino, Replace, SetAttributes};
 
 /// The maximum number of changes in one call.
 const CHANGES_MAX: usize = 1024;
@@ -53,6 +54,23 @@ impl Session {
         after: u64,
         changes: Vec<DeferredChange>,
     ) -> Result<()> {
+        self.apply_deferred_expecting(reservation, after, changes, HashMap::new())
+            .await
+    }
+
+    /// Works like [`apply_deferred`](Self::apply_deferred). `versions` has, by the sequence number
+    /// of a change, the version of the file that it removes or replaces.
+    ///
+    /// # Errors
+    ///
+    /// Also `Conflict` if such a file has another version.
+    pub async fn apply_deferred_expecting(
+        &self,
+        reservation: u64,
+        after: u64,
+        changes: Vec<DeferredChange>,
+        versions: HashMap<u64, u64>,
+    ) -> Result<()> {
         if changes.len() > CHANGES_MAX {
             let error = Error::limit("a call may carry at most 1,024 changes; split it");
             return Err(error.with("changes", changes.len()));
@@ -64,7 +82,8 @@ impl Session {
             return Err(reservations::lost());
         }
         for change in changes.iter().filter(|change| change.sequence > applied) {
-            let result = self.apply_one(reservation, change).await;
+            let version = versions.get(&change.sequence).copied();
+            let result = self.apply_one(reservation, change, version).await;
             result.map_err(|error| error.with("sequence", change.sequence))?;
             // Commits in memory never wait, and other requests must get their turn.
             tokio::task::coop::consume_budget().await;
@@ -73,7 +92,12 @@ impl Session {
         Ok(())
     }
 
-    async fn apply_one(&self, reservation: u64, change: &DeferredChange) -> Result<()> {
+    async fn apply_one(
+        &self,
+        reservation: u64,
+        change: &DeferredChange,
+        version: Option<u64>,
+    ) -> Result<()> {
         self.caller.check_may_continue()?;
         let step = Step::ByInode(self.step_of(change).await?);
         for attempt in 0..ATTEMPTS_MAX {
@@ -82,7 +106,7 @@ impl Session {
             if change.sequence <= reservation.applied {
                 return Ok(());
             }
-            match stage(&mut tx, reservation, &step, change).await {
+            match stage(&mut tx, reservation, &step, change, version).await {
                 Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
                 staged => staged?,
             }
@@ -167,6 +191,31 @@ impl Handle {
         }
         Ok(())
     }
+
+    /// Commits the buffered writes together with attributes that the client has changed after
+    /// them, at the time `changed`. It does not wait for durability.
+    ///
+    /// # Errors
+    ///
+    /// As [`flush`](Self::flush) and [`Session::setattr`]. `InvalidArgument` if `set` has a size.
+    pub async fn flush_with(&self, set: SetAttributes, changed: Timestamp) -> Result<()> {
+        if set.size.is_some() {
+            return Err(Error::invalid(
+                "a flush cannot set the size; truncate the file first",
+            ));
+        }
+        self.check_writable()?;
+        self.check_still_may(Action::Write).await?;
+        let session = &self.session;
+        let attributes = (set, recent(changed, session.zone.now()));
+        if !self.file.write_back_with(session, attributes).await? {
+            self.flush().await?;
+            session
+                .setattr(self.ino(), set, Durability::Relaxed)
+                .await?;
+        }
+        Ok(())
+    }
 }
 
 /// Limits a time that a client has given.
@@ -180,12 +229,14 @@ async fn stage(
     mut reservation: Reservation,
     step: &Step,
     change: &DeferredChange,
+    version: Option<u64>,
 ) -> Result<()> {
     let (ino, action) = (change.ino.0, &change.action);
     if let DeferredAction::Make { .. } = action {
         tx.reserved_ino = Some(reservation.take(ino)?);
     }
     let is_expected = names_are_expected(tx, change).await?;
+    let is_overwritten = removes_other_version(tx, change, version).await?;
     let changed = match action {
         DeferredAction::Make { .. } | DeferredAction::Remove { .. } => None,
         _ => tx.inode(ino).await?.map(|record| record.changed),
@@ -194,6 +245,10 @@ async fn stage(
     step.apply(tx).await?;
     if !is_expected {
         let error = Error::conflict("another client has given the name to another file");
+        return Err(error.with("ino", ino));
+    }
+    if is_overwritten {
+        let error = Error::conflict("another client has written to the file since, so it is kept");
         return Err(error.with("ino", ino));
     }
     reservation.record(tx, change.sequence);
@@ -232,6 +287,24 @@ async fn names_are_expected(tx: &mut Tx<'_>, change: &DeferredChange) -> Result<
         }
     }
     Ok(true)
+}
+
+/// Returns whether a change would remove another version of a file than the client expects.
+async fn removes_other_version(
+    tx: &mut Tx<'_>,
+    change: &DeferredChange,
+    version: Option<u64>,
+) -> Result<bool> {
+    let removed = match &change.action {
+        DeferredAction::Remove { .. } => Some(change.ino),
+        DeferredAction::Rename { replaced, .. } => *replaced,
+        _ => None,
+    };
+    let Some((removed, version)) = removed.zip(version) else {
+        return Ok(false);
+    };
+    let record = tx.inode(removed.0).await?;
+    Ok(record.is_some_and(|record| record.version != version))
 }
 
 fn child((parent, name): &EntryName) -> Child {

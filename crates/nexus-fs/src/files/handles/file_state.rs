@@ -13,6 +13,10 @@ use super::draft::Draft;
 use crate::cache::CachedInode;
 use crate::content::{ChunkReader, ContentStore, Pinned, Placement, Stored, Upload};
 use crate::records::InodeRecord;
+use crate::types::SetAttributes;
+
+/// Attributes that are committed together with a draft, and the time of their change.
+pub(super) type Attributes = (SetAttributes, Timestamp);
 
 /// The state that all handles of an inode share.
 pub(crate) struct OpenFile {
@@ -56,6 +60,8 @@ pub(super) struct State {
     /// The inode as it was last seen. Reads use it if the inode has been deleted.
     pub(super) inode: Option<Arc<CachedInode>>,
     pub(super) draft: Option<Arc<Draft>>,
+    /// The attributes that were set after the draft was begun, and that are committed with it.
+    pub(super) attributes: Option<Attributes>,
     /// The caller that wrote the draft, who becomes the author of the version.
     pub(super) writer: Context,
     /// The time of the last write, which is the file's modification time before and after a flush.
@@ -71,6 +77,7 @@ impl Default for State {
         Self {
             inode: None,
             draft: None,
+            attributes: None,
             writer: Context::system(),
             written: Timestamp::default(),
             intact: u64::MAX,

@@ -11,7 +11,7 @@ use crate::types::{DirEntry, FileKind, Ino, Stat};
 /// The largest directory that can be leased. Its entries fit in one message.
 const ENTRIES_MAX: usize = 4096;
 /// The number of entries that are read at a time.
-const PAGE: usize = 1024;
+pub(super) const PAGE: usize = 1024;
 
 /// A directory that its reader may cache for the term of a lease.
 #[derive(Clone, Debug)]
@@ -42,22 +42,15 @@ impl Session {
         let (path, chain) = self.caller.permit_inode(Action::Stat, dir).await?;
         let (tree, above) = (&self.caller.tree, &chain[..chain.len() - 1]);
         let is_granted = self.may_lease(&[Action::Stat], &path, &chain).await?
-            && tree.directory_leases.cover(self.context(), &[dir.0], above);
+            && tree.directory_leases.cover(self.context(), &[dir.0], above)
+            // A subtree lease may have been granted since this request began.
+            && tree.subtree_leases.in_the_way(self.context(), &chain, &[]).is_empty();
         if !is_granted {
             return Ok(None);
         }
-        let mut entries = Vec::new();
-        loop {
-            let after = entries.last().map(DirEntry::name);
-            let page = self.readdir(dir, after, PAGE).await?;
-            if page.is_empty() {
-                break;
-            }
-            entries.extend(page);
-            if entries.len() > ENTRIES_MAX {
-                return Ok(None);
-            }
-        }
+        let Some(mut entries) = self.all_entries(dir).await? else {
+            return Ok(None);
+        };
         let inos: Vec<u64> = entries.iter().map(|entry| entry.ino.0).collect();
         if !tree.directory_leases.cover(self.context(), &inos, &[]) {
             return Ok(None);
@@ -73,6 +66,22 @@ impl Session {
             parent: self.parent_of(dir).await?,
             entries,
         }))
+    }
+
+    /// Returns the entries of a directory, or `None` if it has too many for a lease.
+    pub(super) async fn all_entries(&self, dir: Ino) -> Result<Option<Vec<DirEntry>>> {
+        let mut entries = Vec::new();
+        loop {
+            let after = entries.last().map(DirEntry::name);
+            let page = self.readdir(dir, after, PAGE).await?;
+            if page.is_empty() {
+                return Ok(Some(entries));
+            }
+            entries.extend(page);
+            if entries.len() > ENTRIES_MAX {
+                return Ok(None);
+            }
+        }
     }
 
     /// Returns whether a directory is stored in the zone, and the caller may do all of `actions`
@@ -98,7 +107,7 @@ impl Session {
     }
 
     /// Confirms the recalls of the caller's leases up to a sequence number, and waits for the next
-    /// recall. The result is empty if none comes within five seconds.
+    /// recall. The result is empty if none comes within a quarter of a second.
     ///
     /// # Errors
     ///

@@ -133,6 +133,15 @@ impl Session {
         Ok(changed.into_stat())
     }
 
+    /// Returns the inode that has a name, if that is known without asking a store. It checks no
+    /// permission, so use it only to confirm the result of an earlier [`lookup`](Self::lookup).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cached_entry(&self, parent: Ino, name: &str) -> Option<Ino> {
+        let (dentry, _) = self.zone.cached_dentry(parent.0, name)??;
+        Some(Ino(dentry.ino))
+    }
+
     /// Returns the directory that holds an inode's first name. The root is its own parent.
     ///
     /// # Errors

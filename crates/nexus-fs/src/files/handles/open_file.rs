@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use nexus_kernel::{Durability, Error, Outcome, Result};
 use nexus_service_api::Context;
 use tokio::sync::MutexGuard;
 
 use super::draft::{Draft, Part, zeros};
-use super::file_state::{Chunks, Form, OpenFile, Progress, State};
+use super::file_state::{Attributes, Chunks, Form, OpenFile, Progress, State};
 use super::pieces::Spilled;
 use crate::cache::CachedInode;
 use crate::content::check_file_size;
@@ -22,7 +23,7 @@ use crate::places::gone;
 use crate::records::InodeRecord;
 use crate::session::Session;
 use crate::shared::Shared;
-use crate::steps::{ATTEMPTS_MAX, replace_content};
+use crate::steps::{ATTEMPTS_MAX, apply_attributes, replace_content};
 use crate::tx::Tx;
 use crate::types::{At, Ino, Stat};
 
@@ -43,12 +44,16 @@ impl State {
         self.intact = self.intact.min(from);
         self.written = session.zone.now();
         self.writer = session.caller.context.clone();
+        if let Some((set, _)) = &mut self.attributes {
+            set.modified = None;
+        }
         Arc::make_mut(self.draft.get_or_insert_default())
     }
 
     /// Clears the draft after it has been committed as a version.
     fn committed(&mut self) {
         self.draft = None;
+        self.attributes = None;
         self.pins = Vec::new();
     }
 
@@ -113,6 +118,9 @@ impl OpenFile {
             stat.modified = state.written;
             stat.changed = stat.changed.max(state.written);
         }
+        if let Some((set, time)) = &state.attributes {
+            stat = stat.with_attributes(set, *time);
+        }
         Ok(stat)
     }
 
@@ -133,8 +141,9 @@ impl OpenFile {
 
     /// Spills and writes back drafts until `more` bytes fit in memory.
     pub(super) async fn make_room(self: &Arc<Self>, session: &Session, more: usize) -> Result<()> {
-        if self.memory() + more > spill::memory_max(&session.zone) {
-            self.spill(&session.zone).await?;
+        let allowed = spill::memory_max(&session.zone).saturating_sub(more);
+        if self.memory() > allowed {
+            self.spill(&session.zone, allowed).await?;
         }
         let Shared {
             handles, config, ..
@@ -239,7 +248,27 @@ impl OpenFile {
                 .has_other_writer(&session.caller.context);
             match has_other_writer {
                 true => file.commit_or_discard(&session.zone).await,
-                false => file.store_draft(&session.zone).await,
+                false => file.store_draft(&session.zone, None).await,
+            }
+        })
+        .await
+    }
+
+    /// Works like [`write_back`](Self::write_back), and sets attributes in the same commit. Does
+    /// nothing and returns false unless the caller has a draft.
+    pub(super) async fn write_back_with(
+        self: &Arc<Self>,
+        session: &Session,
+        attributes: Attributes,
+    ) -> Result<bool> {
+        let (file, session) = (Arc::clone(self), session.clone());
+        in_background(async move {
+            let _changing = file.changing.lock().await;
+            let context = &session.caller.context;
+            let has_other_writer = file.state.lock().await.has_other_writer(context);
+            match has_other_writer {
+                true => Ok(false),
+                false => file.store_draft(&session.zone, Some(&attributes)).await,
             }
         })
         .await
@@ -253,14 +282,14 @@ impl OpenFile {
             return Ok(state);
         }
         drop(state);
-        self.commit_or_discard(&session.zone).await?;
+        Box::pin(self.commit_or_discard(&session.zone)).await?;
         Ok(self.state.lock().await)
     }
 
     /// Commits another caller's draft, or discards it if the lease that fences it was lost. The
     /// draft's writer learns of the loss when it flushes. The caller must hold `changing`.
     async fn commit_or_discard(&self, zone: &Arc<Shared>) -> Result<bool> {
-        match self.store_draft(zone).await {
+        match self.store_draft(zone, None).await {
             Err(error) if is_lost_lease_error(&error) => {
                 let mut state = self.state.lock().await;
                 state.drop_draft();
@@ -283,7 +312,11 @@ impl OpenFile {
     }
 
     /// Stores and commits the draft. The caller must hold `changing`.
-    async fn store_draft(&self, zone: &Arc<Shared>) -> Result<bool> {
+    async fn store_draft(
+        &self,
+        zone: &Arc<Shared>,
+        attributes: Option<&Attributes>,
+    ) -> Result<bool> {
         let mut progress = self.progress.lock().await;
         for attempt in 0..ATTEMPTS_MAX {
             let (inode, draft, intact) = {
@@ -297,7 +330,7 @@ impl OpenFile {
             progress.take_if(|progress| !progress.serves(&inode.record, intact));
             let content = spill::store(zone, &inode, &draft, &mut progress);
             let content = content.await?;
-            let stored = self.commit_draft(zone, attempt, &inode, &content);
+            let stored = self.commit_draft(zone, attempt, &inode, &content, attributes);
             if let Some(committed) = stored.await? {
                 Progress::committed(&mut progress, &content, committed);
                 return Ok(true);
@@ -319,6 +352,7 @@ impl OpenFile {
         attempt: usize,
         before: &CachedInode,
         content: &Stored,
+        attributes: Option<&Attributes>,
     ) -> Result<Option<(Form, Chunks)>> {
         let mut state = self.state.lock().await;
         let session = Session::new(zone, state.writer.clone());
@@ -339,6 +373,13 @@ impl OpenFile {
         replace_content(&mut tx, &mut record, content).await?;
         record.modified = state.written.0;
         record.changed = changed.max(record.modified);
+        for (set, time) in [state.attributes.as_ref(), attributes]
+            .into_iter()
+            .flatten()
+        {
+            apply_attributes(&mut record, set);
+            record.changed = record.changed.max(time.0);
+        }
         let chunks = match tx.adds_manifest(&record.etag) {
             true => Chunks::Listed,
             false => Chunks::Unlisted,
@@ -348,6 +389,9 @@ impl OpenFile {
         let place = tx.view().path_of(self.ino).await?;
         let path = place.map_or_else(|| self.path.clone(), |(path, _)| path);
         tx.note(ChangeKind::FileWrite, &path, self.ino, parent);
+        if attributes.is_some() || state.attributes.is_some() {
+            tx.note(ChangeKind::AttributeChange, &path, self.ino, parent);
+        }
         let committed = tx.commit(Durability::Relaxed).await;
         let committed = committed.inspect_err(|error| {
             state.keep_after(error, before.record.size);
@@ -362,10 +406,14 @@ impl OpenFile {
 
 /// Runs `work` to completion even if the caller stops waiting. Work that finishes on its first poll
 /// runs inline, because spawning a task costs several times as much as a small commit.
-pub(super) async fn in_background<T: Send + 'static>(
+pub(super) fn in_background<T: Send + 'static>(
     work: impl Future<Output = Result<T>> + Send + 'static,
-) -> Result<T> {
-    let mut work = Box::pin(work);
+) -> impl Future<Output = Result<T>> + Send {
+    // Boxing it here keeps `work` out of the futures of all callers, which would copy it.
+    poll_or_spawn(Box::pin(work))
+}
+
+async fn poll_or_spawn<T: Send + 'static>(mut work: BoxFuture<'static, Result<T>>) -> Result<T> {
     if let Poll::Ready(done) = futures::poll!(&mut work) {
         return done;
     }

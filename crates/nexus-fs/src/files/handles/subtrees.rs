@@ -1,14 +1,15 @@
 //! Grants and recalls the leases under which a remote mount defers its changes to a subtree.
 
 use nexus_api::{QuotaKind, QuotaUse};
-use nexus_kernel::{Result, Timestamp};
+use nexus_kernel::{Kind, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
+use super::leases::{LeasedDirectory, PAGE};
 use crate::forks::is_forked;
 use crate::path;
 use crate::session::Session;
-use crate::types::{At, Ino};
+use crate::types::{At, DirEntry, FileKind, Ino};
 
 /// The longest path of a leased directory. The holder does not know the path, and relies on there
 /// being room for 2,048 more bytes and 100 more levels.
@@ -43,6 +44,102 @@ impl Session {
     ///
     /// As [`readdir`](Self::readdir).
     pub async fn lease_subtree(&self, top: Ino) -> Result<Option<Timestamp>> {
+        if self.grant_subtree(top).await?.is_none() {
+            return Ok(None);
+        }
+        // Check this last, so that an entry is either found or preceded by a recall.
+        let entries = self.readdir(top, None, 1).await;
+        if !entries.as_ref().is_ok_and(Vec::is_empty) {
+            let leases = &self.caller.tree.subtree_leases;
+            leases.withdraw(self.context(), top.0);
+        }
+        Ok(entries?.is_empty().then(|| self.zone.now()))
+    }
+
+    /// Works like [`lease_subtree`](Self::lease_subtree) for a directory that may have entries, and
+    /// also returns them. Only the regular files that have one name and no writer have attributes.
+    /// Each subdirectory needs a lease of its own.
+    ///
+    /// No lease is granted either if the directory has more than 4,096 entries or a pipe, socket,
+    /// fork or mount point, or if another client has a directory lease on it or below it.
+    ///
+    /// # Errors
+    ///
+    /// As [`readdir`](Self::readdir).
+    pub async fn lease_existing_subtree(
+        &self,
+        top: Ino,
+    ) -> Result<Option<(Timestamp, LeasedDirectory)>> {
+        let Some(chain) = self.grant_subtree(top).await? else {
+            return Ok(None);
+        };
+        let listed = self.list_for_holder(top, &chain).await;
+        if !matches!(listed, Ok(Some(_))) {
+            let leases = &self.caller.tree.subtree_leases;
+            leases.withdraw(self.context(), top.0);
+        }
+        Ok(listed?.map(|directory| (self.zone.now(), directory)))
+    }
+
+    /// Reads a directory that has just been leased. Returns `None` if the lease must be withdrawn.
+    async fn list_for_holder(&self, top: Ino, chain: &[u64]) -> Result<Option<LeasedDirectory>> {
+        let (tree, context) = (&self.caller.tree, self.context());
+        // Another client's commit is either in the listing, or recalls the lease first.
+        let is_undisturbed = self.caller.interceptor(true).is_none()
+            && tree.subtree_leases.cover_moves(context, chain)
+            && !tree.directory_leases.is_cached_by_others(context, top.0)
+            && tree.directory_leases.await_sent_commits(context).await
+            && self.caller.place_of(top).await?.1 == chain;
+        if !is_undisturbed {
+            return Ok(None);
+        }
+        let Some(mut entries) = self.all_entries(top).await? else {
+            return Ok(None);
+        };
+        // Ask this first, because a writer may flush and close after the attributes were read.
+        let mut written = Vec::with_capacity(entries.len());
+        for entry in &entries {
+            written.push(self.zone.handles.is_being_written(entry.ino.0));
+        }
+        for page in entries.chunks_mut(PAGE) {
+            self.add_attributes(page).await?;
+        }
+        for (entry, is_written) in entries.iter_mut().zip(written) {
+            if !self.may_defer_changes_to(entry, chain).await? {
+                return Ok(None);
+            }
+            // Others can reach such a file without passing through the directory.
+            let is_linked = entry.stat.as_ref().is_some_and(|it| it.links > 1);
+            if is_written || is_linked || entry.kind != FileKind::File {
+                entry.stat = None;
+            }
+        }
+        let (stat, parent) = (self.getattr(top).await?, self.parent_of(top).await?);
+        // The lease may have ended while the directory was read.
+        let is_granted = !stat.mount && tree.subtree_leases.cover_moves(context, chain);
+        Ok(is_granted.then_some(LeasedDirectory {
+            stat,
+            parent,
+            entries,
+        }))
+    }
+
+    /// Returns whether an entry is an ordinary one that the caller may change and remove.
+    async fn may_defer_changes_to(&self, entry: &DirEntry, above: &[u64]) -> Result<bool> {
+        let mut chain = above.to_vec();
+        chain.push(entry.ino.0);
+        for action in [Action::Write, Action::Delete] {
+            match self.caller.permit(action, &entry.path, &chain).await {
+                Err(error) if error.kind() == Kind::PermissionDenied => return Ok(false),
+                permitted => permitted?,
+            }
+        }
+        let stat = entry.stat.as_ref().filter(|_| !is_forked(entry.ino.0));
+        Ok(stat.is_some_and(|it| it.special.is_none() && !it.mount && !it.external))
+    }
+
+    /// Leases a directory, whatever its entries are. Returns the inodes on its path if it did.
+    async fn grant_subtree(&self, top: Ino) -> Result<Option<Vec<u64>>> {
         let (path, chain) = self.caller.permit_inode(Action::Write, top).await?;
         let actions = [Action::Stat, Action::Create, Action::Write, Action::Delete];
         let leases = &self.caller.tree.subtree_leases;
@@ -56,15 +153,7 @@ impl Session {
                 .all(|dir| self.zone.quotas_of(*dir).is_empty())
             && self.may_lease(&actions, &path, &chain).await?
             && leases.grant(self.context(), top.0);
-        if !is_granted {
-            return Ok(None);
-        }
-        // Check this last, so that an entry is either found or preceded by a recall.
-        let entries = self.readdir(top, None, 1).await;
-        if !entries.as_ref().is_ok_and(Vec::is_empty) {
-            leases.withdraw(self.context(), top.0);
-        }
-        Ok(entries?.is_empty().then(|| self.zone.now()))
+        Ok(is_granted.then_some(chain))
     }
 
     /// Returns whether neither a quota nor a hook is likely to refuse a change.

@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
 
 use nexus_kernel::Result;
 use nexus_types::Ino;
 use parking_lot::Mutex;
 
 use super::{Table, ZoneId};
+use crate::kernel_names::KernelNames;
 use crate::zones::WithZones;
 
 /// The size of the set of directories, in words of 64 bits.
@@ -37,6 +39,7 @@ pub(super) struct Places {
     /// The directories that the kernel may know, as bits. Several directories share each bit.
     directories: OnceLock<Vec<AtomicU64>>,
     suspects: Mutex<HashMap<ZoneId, Evidence>>,
+    kernel_names: Arc<KernelNames>,
 }
 
 impl Places {
@@ -53,6 +56,10 @@ impl Places {
 }
 
 impl Table {
+    pub(crate) fn kernel_names(&self) -> Arc<KernelNames> {
+        Arc::clone(&self.places.kernel_names)
+    }
+
     /// Notes that the kernel is being told of a directory.
     pub(in crate::zones) fn note_directory(&self, directory: Ino) {
         if let Some((word, bit)) = self.places.bit(directory) {
@@ -117,6 +124,14 @@ impl Place {
             let mut suspects = table.places.suspects.lock();
             let known = suspects.entry(self.zone).or_insert(evidence);
             *known = evidence.max(*known);
+        }
+    }
+
+    /// Notes that the kernel has dropped the entry that it had at the time `began`.
+    pub(crate) fn invalidated(&self, directory: Ino, name: &str, began: Instant) {
+        if let Some(table) = self.table.upgrade() {
+            let key = (directory, Arc::from(name));
+            table.places.kernel_names.invalidated(&key, began);
         }
     }
 

@@ -5,7 +5,13 @@ use super::*;
 const TOP: u64 = 2;
 
 fn push(outbox: &mut Outbox, ino: u64, action: DeferredAction) {
-    outbox.push((&Caller::default(), 1), Ino(ino), action, Timestamp(0));
+    outbox.push(
+        (&Caller::default(), 1),
+        Ino(ino),
+        action,
+        None,
+        Timestamp(0),
+    );
 }
 
 fn make(parent: u64) -> DeferredAction {

@@ -2,7 +2,7 @@
 //! refer to PKWARE's APPNOTE.TXT. Contents pass by without being copied.
 
 use bytes::{BufMut, Bytes};
-use nexus_api::{FileKind, Stat};
+use nexus_api::{FileKind, SpecialFile, Stat};
 use nexus_kernel::{Error, Result, Timestamp};
 
 /// In a 32-bit field, this value means that the real value is in a ZIP64 record.
@@ -17,6 +17,8 @@ pub(super) struct Writer {
     /// The central directory, which ends the file and is held in memory until then.
     directory: Vec<u8>,
     members: u64,
+    /// The number of members that are named pipes or sockets.
+    special: u64,
     written: u64,
 }
 
@@ -86,10 +88,11 @@ impl Writer {
             .with("bytes", name.len()));
         }
         let (kind, slash) = match stat.kind {
-            FileKind::File => (0o100_000, ""),
+            FileKind::File => (stat.special.map_or(0o100_000, SpecialFile::type_bits), ""),
             FileKind::Directory => (0o040_000, "/"),
             FileKind::Symlink => (0o120_000, ""),
         };
+        self.special += u64::from(stat.special.is_some());
         let member = Member {
             name: format!("{name}{slash}"),
             mode: kind | (stat.mode & 0o777),
@@ -154,7 +157,16 @@ impl Writer {
         out.put_u16_le(self.members.min(0xffff) as u16);
         out.put_u32_le(size.min(IN_ZIP64) as u32);
         out.put_u32_le(self.written.min(IN_ZIP64) as u32);
-        out.put_u16_le(0); // The comment's length.
+        // `unzip` prints the comment when it unpacks the file.
+        let comment = match self.special {
+            0 => String::new(),
+            count => format!(
+                "Named pipes and sockets in this archive: {count}. Most programs unpack them as \
+                 empty files; `nexus cp -r` keeps their types."
+            ),
+        };
+        out.put_u16_le(comment.len() as u16);
+        out.put_slice(comment.as_bytes());
         out
     }
 }

@@ -147,7 +147,7 @@ impl OpenFile {
         }
         let (file, zone) = (Arc::clone(self), Arc::clone(zone));
         tokio::spawn(async move {
-            if let Err(error) = file.spill_all(&zone).await {
+            if let Err(error) = file.spill_down_to(&zone, 0).await {
                 tracing::debug!(
                     ?error,
                     ino = file.ino,
@@ -158,16 +158,25 @@ impl OpenFile {
         });
     }
 
-    /// Moves the complete chunks at the beginning of a large draft into the store.
-    pub(super) async fn spill(self: &Arc<Self>, zone: &Arc<Shared>) -> Result<()> {
+    /// Moves complete chunks from the beginning of a large draft into the store, until it takes no
+    /// more memory than `allowed`.
+    pub(super) async fn spill(self: &Arc<Self>, zone: &Arc<Shared>, allowed: usize) -> Result<()> {
         let (file, zone) = (Arc::clone(self), Arc::clone(zone));
-        in_background(async move { file.spill_all(&zone).await }).await
+        in_background(async move { file.spill_down_to(&zone, allowed).await }).await
     }
 
-    async fn spill_all(&self, zone: &Arc<Shared>) -> Result<()> {
-        let mut progress = self.progress.lock().await;
+    async fn spill_down_to(&self, zone: &Arc<Shared>, allowed: usize) -> Result<()> {
         let reader = ChunkReader::default();
-        while let Some(step) = self.next_step(zone, &mut progress).await? {
+        loop {
+            // The lock is released after each window. A writer that waits for room then continues
+            // while the following windows are stored, so that neither side runs out of work.
+            let mut progress = self.progress.lock().await;
+            if self.memory() <= allowed {
+                return Ok(());
+            }
+            let Some(step) = self.next_step(zone, &mut progress).await? else {
+                return Ok(());
+            };
             let Progress { upload, .. } =
                 progress.as_mut().expect("next_step has set the progress");
             let start = upload.size();
@@ -189,7 +198,6 @@ impl OpenFile {
                 return Ok(());
             }
         }
-        Ok(())
     }
 
     /// Returns the next part to upload, or `None` if the draft is small or is not growing at its

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use fuser::{Errno, FileAttr, FileType, INodeNo, Owner};
-use nexus_service_api::{Clock, SystemClock};
 
 pub(super) type Answer<T> = Result<T, Errno>;
 
@@ -71,7 +70,10 @@ impl Tree {
         self.name(at, ino)?;
         self.last = ino;
         let owner = (owner.uid, owner.gid);
-        let made = attributes(INodeNo(ino), body.kind(), mode as u16, owner);
+        let mut made = attributes(INodeNo(ino), body.kind(), mode as u16, owner);
+        if let Body::Symlink(target) = &body {
+            made.size = target.as_os_str().len() as u64;
+        }
         self.inodes.insert(ino, Inode::new(made, body));
         Ok(made)
     }
@@ -80,6 +82,7 @@ impl Tree {
         self.name(at, ino.0)?;
         let inode = self.inode_mut(ino)?;
         inode.attributes.nlink += 1;
+        inode.attributes.ctime = now();
         Ok(inode.attributes)
     }
 
@@ -91,7 +94,7 @@ impl Tree {
         {
             return Err(Errno::ENOTEMPTY);
         }
-        self.inode_mut(at.0)?.names_mut()?.remove(at.1);
+        self.remove_name(at)?;
         self.let_go(attributes.ino);
         Ok(())
     }
@@ -113,7 +116,7 @@ impl Tree {
             }
             self.remove(to)?;
         }
-        self.inode_mut(from.0)?.names_mut()?.remove(from.1);
+        self.remove_name(from)?;
         self.name(to, moved.ino.0)
     }
 
@@ -123,6 +126,13 @@ impl Tree {
             return Err(Errno::EEXIST);
         };
         free.insert(ino);
+        directory.touch();
+        Ok(())
+    }
+
+    fn remove_name(&mut self, at: (INodeNo, &OsStr)) -> Answer<()> {
+        let directory = self.inode_mut(at.0)?;
+        directory.names_mut()?.remove(at.1);
         directory.touch();
         Ok(())
     }
@@ -280,6 +290,10 @@ pub(super) fn attributes(
     }
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "programs compare the times of files with the real clock"
+)]
 pub(super) fn now() -> SystemTime {
-    UNIX_EPOCH + Duration::from_nanos(SystemClock.now().0.unsigned_abs())
+    SystemTime::now()
 }

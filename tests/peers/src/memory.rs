@@ -1,6 +1,6 @@
 //! An in-memory FUSE filesystem, which shows what a mount costs without any storage. It requests
 //! the same kernel features as a zone's mount does, and replies on the thread that received the
-//! request.
+//! request. The kernel itself handles file locks and memory maps.
 
 mod tree;
 
@@ -25,7 +25,7 @@ const CACHE_FOR: Duration = Duration::from_secs(10);
 const GENERATION: Generation = Generation(0);
 const O_TRUNC: i32 = rustix::fs::OFlags::TRUNC.bits().cast_signed();
 
-/// The FUSE capabilities that `crates/nexus-fuse-engine/src/filesystem.rs` requests.
+/// The FUSE capabilities that `crates/nexus-fuse-engine/src/negotiation.rs` requests.
 const WANTED: [InitFlags; 8] = [
     InitFlags::FUSE_ASYNC_DIO,
     InitFlags::FUSE_ATOMIC_O_TRUNC,
@@ -41,7 +41,8 @@ const BACKGROUND_REQUESTS_MAX: u16 = 64;
 
 /// Serves until standard input closes, so that the process does not outlive its parent. Each line
 /// on standard input remounts the filesystem and keeps its contents.
-pub(crate) fn serve(directory: &Path) -> Result<()> {
+#[expect(clippy::print_stdout, reason = "the parent waits for this line")]
+pub fn serve(directory: &Path) -> Result<()> {
     let tree = Arc::new(Mutex::new(Tree::new()));
     let mut input = io::stdin().lock().lines();
     loop {
@@ -217,6 +218,9 @@ impl Filesystem for MemoryFilesystem {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
+        if !RenameFlags::RENAME_NOREPLACE.contains(flags) {
+            return reply.error(Errno::EINVAL);
+        }
         let replace = !flags.contains(RenameFlags::RENAME_NOREPLACE);
         let renamed = self.tree().rename((parent, name), (to, new_name), replace);
         empty(reply, renamed);
