@@ -4,6 +4,7 @@
 //! They need root and `/dev/fuse`. xtask skips them on a machine that does not provide
 //! these.
 
+mod attributes;
 mod budgets;
 mod drive;
 mod flushes;

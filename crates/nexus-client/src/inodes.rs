@@ -17,6 +17,7 @@ use crate::error::{check_decoded, from_status, from_status_of_change, malformed_
 mod types;
 
 pub use nexus_api::{FileLock, FileLockKind, InodeAttributes, KeyPresence};
+pub use relaxed::RelaxedChanges;
 pub use types::{
     DirectoryEntry, Finish, LeasedDirectory, NewInode, Opened, Piece, Recall, WriteExtras, Written,
 };
@@ -38,6 +39,7 @@ pub struct Inodes {
     client: Client,
     /// The durability of changes, in its protobuf encoding.
     durability: i32,
+    listener: Option<std::sync::Arc<dyn RelaxedChanges>>,
 }
 
 /// Calls a read-only gRPC method and converts its error.
@@ -68,6 +70,7 @@ macro_rules! change {
 mod combined;
 mod holes;
 mod leases;
+mod relaxed;
 mod subtrees;
 
 impl Client {
@@ -77,6 +80,7 @@ impl Client {
         Inodes {
             client: self.clone(),
             durability: durability.give(),
+            listener: None,
         }
     }
 }
@@ -143,7 +147,7 @@ impl Inodes {
             size: set.size,
             durability: self.durability,
         };
-        received(change!(self.set_attributes, request)?)
+        Ok(self.noting_changed(received(change!(self.set_attributes, request)?)?))
     }
 
     /// Creates an inode under an unused name. With `open`, also opens a new file to read and write.
@@ -157,7 +161,7 @@ impl Inodes {
             ..self.make_request(parent, name, &new)
         };
         let made = change!(self.make, request);
-        opened(made.map_err(|error| types::explain(error, name, new.mode))?)
+        self.noting_made(made.map_err(|error| types::explain(error, name, new.mode))?)
     }
 
     /// Unlinks a file or symbolic link, or removes an empty directory if `directory` is set.
@@ -195,7 +199,7 @@ impl Inodes {
             name: name.to_owned(),
             durability: self.durability,
         };
-        received(change!(self.link, request)?)
+        Ok(self.noting_changed(received(change!(self.link, request)?)?))
     }
 
     /// Returns the entries of a directory that follow the name `after`, in byte order. Returns at
@@ -296,7 +300,9 @@ impl Inodes {
             must: must.into(),
             durability: self.durability,
         };
-        change!(self.set_metadata_value, request).map(drop)
+        let revision = Revision(change!(self.set_metadata_value, request)?.revision);
+        self.note_change(ino, Some(revision));
+        Ok(())
     }
 
     /// Lists the versions of a file up to the state `at`, newest first.
@@ -402,7 +408,7 @@ impl Inodes {
     ) -> Result<Written> {
         let request = write_request(handle, sequence, pieces, finish);
         let shared = self.client.write_shared(locker, &request).await?;
-        let v1::WriteHandleResponse { ends, version } = match (shared, locker) {
+        let written = match (shared, locker) {
             (Some(written), _) => written,
             (None, None) => change!(self.write, request)?,
             (None, Some(locker)) => {
@@ -411,7 +417,7 @@ impl Inodes {
                 change!(self.write_under_locks, request)?
             }
         };
-        Ok(Written { ends, version })
+        Ok(self.noting_written(written, finish))
     }
 
     /// Writes like [`write_under`](Self::write_under), and also returns the file's attributes after

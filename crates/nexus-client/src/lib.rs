@@ -75,8 +75,8 @@ pub use error::error_from_detail;
 pub use federation::Federation;
 pub use inodes::{
     DIRECTORY_PAGE_MAX, DirectoryEntry, FileLock, FileLockKind, Finish, InodeAttributes, Inodes,
-    KeyPresence, LeasedDirectory, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Recall, WriteExtras,
-    Written,
+    KeyPresence, LeasedDirectory, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Recall,
+    RelaxedChanges, WriteExtras, Written,
 };
 pub use nexus_api::page::Page;
 pub use nexus_api::{

@@ -8,6 +8,7 @@ use rustix::fs::FallocateFlags;
 
 use crate::bridge::FuseResult;
 use crate::mounted::Core;
+use crate::set_ids::Credentials;
 use crate::volume::VolumeFile;
 
 /// The number of zero bytes in one write.
@@ -26,6 +27,7 @@ impl Core {
         offset: u64,
         length: u64,
         mode: i32,
+        by: Credentials,
     ) -> FuseResult<()> {
         let mode = FallocateFlags::from_bits_retain(mode.cast_unsigned());
         let keeps_size = mode.contains(FallocateFlags::KEEP_SIZE);
@@ -36,8 +38,12 @@ impl Core {
             _ => return Err(Errno::EOPNOTSUPP.into()),
         };
         let file = self.files.get(file)?;
-        let size = self.volume.getattr(Ino(ino.0)).await?.size;
+        let stat = self.volume.getattr(Ino(ino.0)).await?;
+        let size = stat.size;
         let end = offset.checked_add(length).ok_or(Errno::EFBIG)?;
+        if !by.is_privileged {
+            self.drop_set_ids(stat, by).await?;
+        }
         if zeroes {
             zero(&*file, offset, end.min(size)).await?;
         }

@@ -8,6 +8,7 @@ use nexus_types::{FileKind, Ino, QuotaKind, QuotaUse, SetAttributes, SpecialFile
 
 use crate::bridge::FuseResult;
 use crate::mounted::Core;
+use crate::set_ids::Credentials;
 
 const BLOCK_BYTES: u32 = 4096;
 /// The unit of `st_blocks`, which does not depend on the block size.
@@ -17,14 +18,11 @@ const BLOCKS_UNKNOWN: u64 = 1 << 28;
 /// How long `statfs` waits for the quotas, so that `df` does not hang on an unreachable node.
 const QUOTAS_WITHIN: Duration = Duration::from_secs(6);
 
-const SET_USER_ID: u32 = 0o4000;
-const SET_GROUP_ID: u32 = 0o2000;
-const GROUP_EXECUTE: u32 = 0o010;
-
 /// The changes in a `setattr` request.
 pub(crate) struct Changes {
     /// Whether the kernel wants the set-id bits cleared along with the size change.
     pub kills_set_ids: bool,
+    pub by: Credentials,
     pub mode: Option<u32>,
     pub uid: Option<u32>,
     pub gid: Option<u32>,
@@ -62,8 +60,10 @@ impl Core {
             self.resize(file, to).await?;
             size = None;
         }
-        if changes.takes_set_ids() {
-            self.drop_set_ids(ino).await?;
+        let ino = Ino(ino.0);
+        if let Some(by) = changes.takes_set_ids() {
+            let stat = self.volume.getattr(ino).await?;
+            self.drop_set_ids(stat, by).await?;
         }
         let time = |time: TimeOrNow| match time {
             TimeOrNow::SpecificTime(time) => timestamp(time),
@@ -77,24 +77,13 @@ impl Core {
             modified: changes.modified.map(time),
             size,
         };
-        Ok(self.volume.setattr(Ino(ino.0), set).await?)
-    }
-
-    /// Clears the set-id bits of a file, as Linux does when the owner changes or a user other than
-    /// root changes the content. Because the mount does this, the kernel need not query
-    /// `security.capability` before each write.
-    pub(crate) async fn drop_set_ids(&self, ino: INodeNo) -> FuseResult<()> {
-        let ino = Ino(ino.0);
-        let stat = self.volume.getattr(ino).await?;
-        let mode = without_set_ids(stat.mode);
-        if stat.kind == FileKind::File && mode != stat.mode {
-            let set = SetAttributes {
-                mode: Some(mode),
-                ..SetAttributes::default()
-            };
-            self.volume.setattr(ino, set).await?;
+        // This is `chown(-1, -1)`, or precedes a change of content. See `set_ids`.
+        let is_empty = changes.size.is_none() && set == SetAttributes::default();
+        let stat = self.volume.setattr(ino, set).await?;
+        if is_empty && changes.by.may_change_mode(&stat) {
+            return self.drop_set_ids(stat, changes.by).await;
         }
-        Ok(())
+        Ok(stat)
     }
 
     /// Returns the size of the quota that leaves the least room at an inode, or else of the disk.
@@ -150,21 +139,16 @@ impl Core {
 }
 
 impl Changes {
-    fn takes_set_ids(&self) -> bool {
-        let changes_owner = self.uid.is_some() || self.gid.is_some();
-        self.mode.is_none() && (changes_owner || self.kills_set_ids)
+    /// Returns the caller's credentials if a new owner or size clears the set-id bits.
+    fn takes_set_ids(&self) -> Option<Credentials> {
+        if self.mode.is_some() {
+            None
+        } else if self.uid.is_some() || self.gid.is_some() {
+            Some(self.by)
+        } else {
+            (self.kills_set_ids && self.size.is_some()).then_some(self.by.unprivileged())
+        }
     }
-}
-
-/// Clears the set-id bits of a mode. The set-group-id bit stays unless the group may execute the
-/// file, because it has a different meaning then.
-fn without_set_ids(mode: u32) -> u32 {
-    let group = if mode & GROUP_EXECUTE == 0 {
-        0
-    } else {
-        SET_GROUP_ID
-    };
-    mode & !(SET_USER_ID | group)
 }
 
 /// Converts a `Stat` to the kernel's attribute structure.

@@ -20,6 +20,7 @@ use rustix::fs::OFlags;
 use crate::bridge::{FuseResult, RequestError};
 use crate::mounted::Core;
 use crate::names::{Creator, text};
+use crate::set_ids::Credentials;
 use crate::volume::VolumeFile;
 
 mod passthrough;
@@ -125,7 +126,7 @@ impl Core {
         thread: u32,
         ino: INodeNo,
         flags: OpenFlags,
-        kills_set_ids: bool,
+        kills_set_ids: Option<Credentials>,
     ) -> FuseResult<Opened> {
         let check = Box::pin(self.check_path(thread, ino));
         let mut opened = self.open_if(check, ino, flags, kills_set_ids).await?;
@@ -147,7 +148,7 @@ impl Core {
         check: impl Future<Output = FuseResult<()>>,
         ino: INodeNo,
         flags: OpenFlags,
-        kills_set_ids: bool,
+        kills_set_ids: Option<Credentials>,
     ) -> FuseResult<Opened> {
         let (truncate, writable) = (has(flags, OFlags::TRUNC), writes(flags));
         if writable {
@@ -175,8 +176,9 @@ impl Core {
             return Err(refusal);
         }
         let file = file?;
-        if kills_set_ids {
-            self.drop_set_ids(ino).await?;
+        if let Some(by) = kills_set_ids {
+            let stat = self.volume.getattr(Ino(ino.0)).await?;
+            self.drop_set_ids(stat, by).await?;
         }
         let mut hints = FopenFlags::empty();
         hints.set(FopenFlags::FOPEN_KEEP_CACHE, self.files.pages.read(&*file));
@@ -199,12 +201,12 @@ impl Core {
         parent: INodeNo,
         name: &OsStr,
         flags: OpenFlags,
-        kills_set_ids: bool,
+        kills_set_ids: Option<Credentials>,
         by: Creator,
     ) -> FuseResult<(Stat, Opened)> {
         let made = self.make(parent, name, NewKind::File, by).await;
         let is_new = made.is_ok();
-        let (stat, flags, kills_set_ids) = match made {
+        let (mut stat, flags, kills_set_ids) = match made {
             Err(RequestError::Error(error))
                 if error.kind() == Kind::AlreadyExists && !has(flags, OFlags::EXCL) =>
             {
@@ -212,12 +214,15 @@ impl Core {
                 (found.await?, flags, kills_set_ids)
             }
             // A new file is already empty, and truncating it would create an extra version.
-            made => (made?, without(flags, OFlags::TRUNC), false),
+            made => (made?, without(flags, OFlags::TRUNC), None),
         };
         let ino = INodeNo(stat.ino.0);
         let mut handle = self
             .open_if(ready(Ok(())), ino, flags, kills_set_ids)
             .await?;
+        if let Some(by) = kills_set_ids {
+            stat.mode = by.mode_after_change(&stat);
+        }
         match is_new {
             true => self.files.uncached.created(stat.ino, flags, &mut handle),
             false => self.files.uncached.opened(stat.ino, flags, &mut handle),
@@ -237,16 +242,15 @@ impl Core {
         data: Bytes,
         flags: OpenFlags,
         from: WriteFlags,
+        by: Credentials,
     ) -> FuseResult<u32> {
         let uncached = self.files.uncached.duties(file, flags);
         let file = self.files.get(file)?;
         if from.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID)
             && uncached.is_none_or(|duties| duties.checks_set_ids)
         {
-            self.drop_set_ids(INodeNo(file.ino().0)).await?;
-            if uncached.is_some() {
-                self.news.invalidate_attributes(INodeNo(file.ino().0));
-            }
+            let stat = self.volume.getattr(file.ino()).await?;
+            self.drop_set_ids(stat, by.unprivileged()).await?;
         }
         let written = data.len() as u32;
         // Mapped pages are written back at their own offset, even if the file was opened for
@@ -278,7 +282,11 @@ impl Core {
             tracing::warn!(%error, inode = ino.0, "cannot store the data written to a file");
             self.news.invalidate_content(ino).await;
         }
-        Ok(stored?)
+        stored.map_err(|error| match RequestError::from(error) {
+            // The data is lost, and there is no path that the kernel could resolve again.
+            refusal if refusal.is_stale() => Errno::EIO.into(),
+            refusal => refusal,
+        })
     }
 
     /// Truncates or extends an open file. The size change and the other writes form one version.

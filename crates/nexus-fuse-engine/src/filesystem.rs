@@ -25,6 +25,7 @@ use crate::locks::{answer_lock, fcntl, flock};
 use crate::mounted::Core;
 use crate::names::{Creator, key};
 use crate::replies::{Plus, done, opened, sized};
+use crate::set_ids::Credentials;
 
 mod locking;
 
@@ -122,6 +123,7 @@ impl Filesystem for ZoneFilesystem {
         let (core, thread) = (self.acting(request), request.pid());
         let changes = Changes {
             kills_set_ids,
+            by: Credentials::of(request),
             mode,
             uid,
             gid,
@@ -255,6 +257,7 @@ impl Filesystem for ZoneFilesystem {
     ) {
         let (core, acting) = (self.core(), self.acting(request));
         let thread = request.pid();
+        let kills_set_ids = kills_set_ids.then_some(Credentials::of(request).unprivileged());
         let work = async move {
             let core = if writes(flags) { acting.await } else { core };
             core.ending_walk(thread, ino, core.open(thread, ino, flags, kills_set_ids))
@@ -281,6 +284,7 @@ impl Filesystem for ZoneFilesystem {
     ) {
         let (core, name, by) = (self.acting(request), name.to_owned(), creator(owner, mode));
         let (thread, created) = (request.pid(), self.created(key(parent, &name)));
+        let kills_set_ids = kills_set_ids.then_some(Credentials::of(request).unprivileged());
         let work = async move {
             let core = core.await;
             let create = core.create(parent, &name, OpenFlags(flags), kills_set_ids, by);
@@ -308,7 +312,7 @@ impl Filesystem for ZoneFilesystem {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         _: INodeNo,
         file: FileHandle,
         offset: u64,
@@ -319,7 +323,8 @@ impl Filesystem for ZoneFilesystem {
         reply: ReplyWrite,
     ) {
         let (core, data) = (self.core(), nexus_buffers::copy(data));
-        let work = async move { core.write(file, offset, data, flags, from).await };
+        let by = Credentials::of(request);
+        let work = async move { core.write(file, offset, data, flags, from, by).await };
         self.bridge.serve("write", reply, work, |reply, written| {
             reply.written(written);
         });
@@ -539,7 +544,7 @@ impl Filesystem for ZoneFilesystem {
 
     fn fallocate(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         file: FileHandle,
         offset: u64,
@@ -547,8 +552,8 @@ impl Filesystem for ZoneFilesystem {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let core = self.core();
-        let work = async move { core.allocate(ino, file, offset, length, mode).await };
+        let (core, by) = (self.core(), Credentials::of(request));
+        let work = async move { core.allocate(ino, file, offset, length, mode, by).await };
         self.bridge.serve("fallocate", reply, work, done);
     }
 

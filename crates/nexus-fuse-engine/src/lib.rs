@@ -19,6 +19,7 @@
 //! | `mounted` | the state that all requests share |
 //! | `bridge`, `request_poller` | tasks, limits and deadlines; polling for the next request |
 //! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | the request handlers |
+//! | `set_ids` | clearing the set-user-ID and set-group-ID bits |
 //! | `locks`, `mappings` | `flock` and `fcntl` locks shared by all mounts of a zone |
 //! | `stale_retry`, `kernel_names` | paths that have changed since the kernel cached them |
 //! | `history` | the unlisted directories `.nexus/at`, `.nexus/conflicts` and `/__sys__` |
@@ -49,6 +50,7 @@ mod negotiation;
 mod options;
 mod replies;
 mod request_poller;
+mod set_ids;
 mod stale_retry;
 mod volume;
 mod xattrs;

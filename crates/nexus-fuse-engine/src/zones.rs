@@ -427,7 +427,8 @@ impl Volume for WithZones {
         // A zone that was unmounted or replaced has nothing left that this mount could store.
         let has_ended =
             |error: &Error| error.fact("mount_ended").is_some() || new_numbering(error).is_some();
-        let mut failed = synced.into_iter().filter_map(Result::err);
+        let earlier = self.table.unreported_loss.lock().take();
+        let mut failed = synced.into_iter().filter_map(Result::err).chain(earlier);
         failed.find(|error| !has_ended(error)).map_or(Ok(()), Err)
     }
 

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use nexus_fs::{
     At, DirEntry, FeedQuery, FileLock, Handle, Ino, KeyPresence, Locker, LogQuery, NewInode,
-    OpenMode, QuotaUse, Record, Replace, Session, SetAttributes, Stat, Version,
+    OpenMode, QuotaUse, Reach, Record, Replace, Session, SetAttributes, Stat, Version,
 };
 use nexus_fuse_engine::{
     Caller, Conflicts, Coverage, MountedVolume, Name, PastVolume, Volume, VolumeFile,
@@ -72,6 +72,13 @@ impl LocalVolume {
             ..self
         }
     }
+
+    /// Waits for the changes that remote mounts have deferred in these parts of the tree.
+    async fn recall(&self, reach: &[Reach<'_>]) {
+        if self.session.may_miss_deferred_changes() {
+            self.session.recall_subtrees(Some(reach)).await;
+        }
+    }
 }
 
 #[nexus_macros::forward(self.session)]
@@ -100,6 +107,7 @@ impl Volume for LocalVolume {
     }
 
     async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {
+        self.session.recall_subtrees(None).await;
         let past = LocalPast::new(&self.session, at).await?;
         Ok(Arc::new(PastVolume(past)))
     }
@@ -109,10 +117,15 @@ impl Volume for LocalVolume {
     }
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
+        self.recall(&[Reach::Inode(parent)]).await;
         self.session.lookup(parent, name).await
     }
 
     async fn coverage(&self, (parent, name): Name<'_>) -> Option<Coverage> {
+        // The zone's cache and revision do not show deferred changes, but a lookup recalls them.
+        if self.session.may_miss_deferred_changes() {
+            return None;
+        }
         if let Some(ino) = self.session.cached_entry(parent, name) {
             return Some(Coverage {
                 since: Instant::now(),
@@ -132,30 +145,43 @@ impl Volume for LocalVolume {
         })
     }
 
+    async fn getattr(&self, ino: Ino) -> Result<Stat> {
+        self.recall(&[Reach::Inode(ino)]).await;
+        self.session.getattr(ino).await
+    }
+
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
+        self.recall(&[Reach::Inode(ino)]).await;
         self.session.setattr_buffered(ino, set).await
     }
 
     async fn make(&self, (parent, name): Name<'_>, new: NewInode) -> Result<Stat> {
+        self.recall(&[Reach::Inode(parent)]).await;
         self.session.make_at(parent, name, new, RELAXED).await
     }
 
     async fn unlink(&self, (parent, name): Name<'_>) -> Result<()> {
+        self.recall(&[Reach::Entry(parent, name)]).await;
         let removed = self.session.unlink_at(parent, name, RELAXED);
         removed.await.map(drop)
     }
 
     async fn rmdir(&self, (parent, name): Name<'_>) -> Result<()> {
+        self.recall(&[Reach::Entry(parent, name)]).await;
         let removed = self.session.rmdir_at(parent, name, RELAXED);
         removed.await.map(drop)
     }
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
+        let reach = [Reach::Entry(from.0, from.1), Reach::Entry(to.0, to.1)];
+        self.recall(&reach).await;
         let renamed = self.session.rename_at(from, to, replace, RELAXED);
         renamed.await.map(drop)
     }
 
     async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {
+        let reach = [Reach::Inode(ino), Reach::Inode(parent)];
+        self.recall(&reach).await;
         self.session.link_at(ino, parent, name, RELAXED).await
     }
 
@@ -166,11 +192,17 @@ impl Volume for LocalVolume {
         limit: usize,
         details: bool,
     ) -> Result<Vec<DirEntry>> {
+        self.recall(&[Reach::Inode(directory)]).await;
         if details {
             self.session.readdir_plus(directory, after, limit).await
         } else {
             self.session.readdir(directory, after, limit).await
         }
+    }
+
+    async fn parent_of(&self, ino: Ino) -> Result<Ino> {
+        self.recall(&[Reach::Inode(ino)]).await;
+        self.session.parent_of(ino).await
     }
 
     async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
@@ -184,6 +216,7 @@ impl Volume for LocalVolume {
         value: Option<Bytes>,
         must: KeyPresence,
     ) -> Result<()> {
+        self.recall(&[Reach::Inode(ino)]).await;
         let set = self
             .session
             .set_metadata_value(ino, key, value, must, RELAXED);
@@ -191,10 +224,12 @@ impl Volume for LocalVolume {
     }
 
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
+        self.recall(&[Reach::Inode(ino)]).await;
         self.session.versions_of(ino, limit).await
     }
 
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
+        self.recall(&[Reach::Inode(ino)]).await;
         let handle = self.session.open_handle(ino, mode).await?;
         if truncate && let Err(error) = handle.truncate(0).await {
             handle.release().await?;
@@ -245,8 +280,6 @@ impl Volume for LocalVolume {
 
     async fn revision(&self) -> Result<Revision>;
     fn now(&self) -> Timestamp;
-    async fn getattr(&self, ino: Ino) -> Result<Stat>;
-    async fn parent_of(&self, ino: Ino) -> Result<Ino>;
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes>;
     async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>>;
 }

@@ -17,6 +17,7 @@ use crate::locks::{self, Locks};
 use crate::read_ahead::ReadAhead;
 use crate::retry::{Retry, with_retries};
 use crate::shared::Shared;
+use crate::unsynced::Unsynced;
 use crate::write_ahead_log::{Next, PIECE_BYTES_MAX, WriteAheadLog};
 
 mod flight;
@@ -117,6 +118,10 @@ impl OpenFile {
     /// Returns how long a call to the node may take, including retries.
     pub(crate) fn patience(&self) -> Duration {
         self.shared.patience
+    }
+
+    pub(crate) fn unsynced(&self) -> &Unsynced {
+        &self.shared.unsynced
     }
 
     pub(crate) fn locks(&self) -> Result<&Arc<Locks>> {
@@ -275,7 +280,7 @@ impl OpenFile {
 
     pub(crate) async fn fsync(&self) -> Result<()> {
         if !self.writes {
-            return self.shared.sync().await;
+            return self.unsynced().sync().await;
         }
         let mut state = self.state.lock().await;
         self.send(&mut state, Finish::Fsync).await
@@ -421,7 +426,7 @@ impl OpenFile {
             None => None,
         };
         if stat.is_some() && finish == Finish::Fsync {
-            self.shared.sync().await?;
+            self.unsynced().sync().await?;
         }
         Ok((written, stat))
     }

@@ -21,6 +21,8 @@
 //! | `past` | past states of the zone |
 //! | `conflicts` | the conflicts of eventual zones |
 //! | `write_ahead_log` | the unflushed writes of a file |
+//! | `unsynced` | finding the relaxed changes that a crash of the node has lost |
+//! | `losses` | the lost changes that `fsync` has to report |
 //! | `covered` | a set of byte ranges |
 //! | `locks` | `flock` and `fcntl` locks, which the node holds for all mounts |
 //! | `open_files` | the table of open files, their leases and background flushing |
@@ -39,6 +41,7 @@ mod feed;
 mod file;
 mod leases;
 mod locks;
+mod losses;
 mod node_clock;
 mod open_files;
 mod past;
@@ -46,6 +49,7 @@ mod read_ahead;
 mod remote_file;
 mod retry;
 mod shared;
+mod unsynced;
 mod volume;
 mod write_ahead_log;
 mod write_behind;

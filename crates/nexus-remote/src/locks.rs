@@ -69,6 +69,21 @@ impl Locks {
         Ok(*self.state.lock().locker.get_or_insert(new))
     }
 
+    /// Returns the locker id, unless the lease is known to have expired.
+    pub(crate) fn current(&self) -> Option<u64> {
+        self.state.lock().locker
+    }
+
+    /// Renews the lease, or replaces it if it has expired. Returns the locker id that is valid.
+    pub(crate) async fn keep_alive(&self) -> Result<u64> {
+        let locker = self.locker().await?;
+        if self.inodes.keep_locker_alive(locker).await? {
+            return Ok(locker);
+        }
+        self.ended(locker);
+        self.locker().await
+    }
+
     /// Returns the locker id that fences writes to a locked file. The node refuses such a write
     /// once the lease has expired.
     pub(crate) fn fence_for(&self, ino: u64) -> Option<u64> {
@@ -185,16 +200,8 @@ async fn renew(locks: Weak<Locks>) {
     loop {
         tokio::time::sleep(RENEW_EVERY).await;
         let Some(locks) = locks.upgrade() else { return };
-        let renewing = async {
-            let locker = locks.locker().await?;
-            if !locks.inodes.keep_locker_alive(locker).await? {
-                locks.ended(locker);
-                locks.locker().await?;
-            }
-            Ok::<_, Error>(())
-        };
-        match tokio::time::timeout(RENEW_EVERY, renewing).await {
-            Ok(Ok(())) => {}
+        match tokio::time::timeout(RENEW_EVERY, locks.keep_alive()).await {
+            Ok(Ok(_)) => {}
             failed => tracing::debug!(?failed, "cannot renew the lease on file locks"),
         }
     }

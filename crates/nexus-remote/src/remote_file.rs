@@ -11,6 +11,7 @@ use nexus_client::Piece;
 use nexus_fuse_engine::VolumeFile;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_types::{FileLock, Ino, SetAttributes};
+use parking_lot::Mutex;
 
 use crate::file::OpenFile;
 
@@ -20,14 +21,18 @@ pub(crate) struct RemoteFile {
     file: Arc<OpenFile>,
     /// The file's version when it was opened.
     version: u64,
+    /// The number of the volume's losses that came before the open or the last `fsync`.
+    losses_seen: Mutex<u64>,
     closed: AtomicBool,
 }
 
 impl RemoteFile {
     pub(crate) fn new(file: Arc<OpenFile>, version: u64) -> Self {
+        let earlier = file.unsynced().losses().count();
         Self {
             file,
             version,
+            losses_seen: Mutex::new(earlier),
             closed: AtomicBool::new(false),
         }
     }
@@ -65,6 +70,13 @@ impl VolumeFile for RemoteFile {
         self.file.resize(size).await
     }
 
+    async fn fsync(&self) -> Result<()> {
+        let (unsynced, sync) = (self.file.unsynced(), Box::pin(self.file.fsync()));
+        unsynced
+            .sync_file(self.ino(), &self.losses_seen, sync)
+            .await
+    }
+
     async fn lock(&self, lock: &FileLock) -> Result<Revision> {
         self.file.locks()?.lock(&self.file, lock).await
     }
@@ -96,7 +108,6 @@ impl VolumeFile for RemoteFile {
     async fn move_writes_to(&self, successor: &dyn VolumeFile) -> Result<()>;
     async fn set_attributes(&self, set: SetAttributes) -> Result<()>;
     async fn flush(&self) -> Result<()>;
-    async fn fsync(&self) -> Result<()>;
 }
 
 impl Drop for RemoteFile {

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use nexus_client::Client;
-use nexus_kernel::{Durability, Result};
+use nexus_kernel::Durability;
 use nexus_service_api::Clock;
 use nexus_types::Record;
 
@@ -14,7 +14,7 @@ use crate::leases::Leases;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
 use crate::read_ahead::Prefetching;
-use crate::retry::with_retries;
+use crate::unsynced::Unsynced;
 
 /// The state shared by all callers of a volume.
 #[derive(nexus_macros::SendSync)]
@@ -27,6 +27,7 @@ pub(crate) struct Shared {
     pub(crate) contents: OnceLock<Arc<ContentCache>>,
     /// `None` if the kernel manages locks.
     pub(crate) locks: Option<Arc<Locks>>,
+    pub(crate) unsynced: Arc<Unsynced>,
     pub(crate) clock: Arc<dyn Clock>,
     /// The client, without a caller's session or program name.
     pub(crate) client: Client,
@@ -40,12 +41,5 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn is_own(&self, record: &Record) -> bool {
         record.request_id.as_ref() == Some(&self.request_id) && record.actor == self.actor
-    }
-
-    /// Makes all earlier changes durable.
-    pub(crate) async fn sync(&self) -> Result<()> {
-        with_retries(self.patience, |_| self.client.sync())
-            .await
-            .map(drop)
     }
 }

@@ -395,7 +395,7 @@ impl Volume for RemoteVolume {
     }
 
     async fn sync(&self) -> Result<()> {
-        self.shared.sync().await
+        self.shared.unsynced.sync_directory().await
     }
 
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {

@@ -39,7 +39,7 @@ use subtrees::{Deferred, Subtrees};
 const SINGLE_READS_MAX: usize = 2;
 
 /// A [`RemoteVolume`] that defers changes in the directories that it has leased. The node gets
-/// them in order, usually within milliseconds. If it refuses one, `fsync` reports that.
+/// them in order, usually within milliseconds. If it refuses or loses one, `fsync` reports that.
 ///
 /// Like the kernel, the caller must not use a directory while another call changes its entries.
 pub struct WriteBehindVolume {
@@ -467,9 +467,7 @@ impl Volume for WriteBehindVolume {
 
     async fn sync(&self) -> Result<()> {
         self.behind.drain().await;
-        let synced = self.remote.sync().await;
-        let reported = self.behind.state.lock().refusals.report_to_directory();
-        reported.and(synced)
+        self.remote.sync().await
     }
 
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {

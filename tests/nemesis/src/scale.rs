@@ -121,7 +121,7 @@ pub(crate) fn run(program: &Path, servers: Option<&Servers>, options: &Options) 
                 compare(
                     "writes/s of 100 clients in one zone, PostgreSQL against redb",
                     rates,
-                    ">= 0.5",
+                    ">= 0.7",
                 );
             }
             Part::Tree => bench.tree()?,

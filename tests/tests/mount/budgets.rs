@@ -93,7 +93,7 @@ const OPERATIONS: [Operation; 15] = [
     },
     Operation {
         name: "mount: create, write, close",
-        budget: [2, 6 * KIB, 2, 600],
+        budget: [2, 6 * KIB, 2, 480],
         content_bytes: 4 * KIB,
         run: |scene, number, content| {
             fs::write(scene.mount().path(&format!("mounted/{number}")), content).unwrap();
@@ -101,7 +101,7 @@ const OPERATIONS: [Operation; 15] = [
     },
     Operation {
         name: "mount: open, read, close",
-        budget: [0, 0, 1, 140],
+        budget: [0, 0, 1, 110],
         content_bytes: 0,
         run: |scene, _, _| {
             assert_eq!(fs::read(scene.mount().path("known/0")).unwrap().len(), 4096);
@@ -115,7 +115,7 @@ const OPERATIONS: [Operation; 15] = [
     },
     Operation {
         name: "mount: save by rename",
-        budget: [3, 20 * KIB, 3, 1150],
+        budget: [3, 20 * KIB, 3, 760],
         content_bytes: 4 * KIB,
         run: |scene, _, content| {
             let draft = scene.mount().path("mounted/draft");
@@ -128,7 +128,7 @@ const OPERATIONS: [Operation; 15] = [
     },
     Operation {
         name: "mount: unpack as tar does",
-        budget: [2, 7 * KIB, 2, 700],
+        budget: [2, 6 * KIB, 2, 480],
         content_bytes: 4 * KIB,
         run: |scene, number, content| {
             let path = scene.mount().path(&format!("mounted/unpacked-{number}"));
@@ -143,7 +143,7 @@ const OPERATIONS: [Operation; 15] = [
     },
     Operation {
         name: "mount: write and read back",
-        budget: [2, 7 * KIB, 2, 700],
+        budget: [2, 6 * KIB, 2, 480],
         content_bytes: 4 * KIB,
         run: |scene, number, content| {
             let path = scene.mount().path(&format!("mounted/assembled-{number}"));
@@ -159,7 +159,7 @@ const OPERATIONS: [Operation; 15] = [
     },
     Operation {
         name: "mount: replace as git does",
-        budget: [3, 14 * KIB, 3, 1050],
+        budget: [3, 12 * KIB, 3, 680],
         content_bytes: 4 * KIB,
         run: |scene, number, content| {
             let path = scene.mount().path(&format!("checkout/{number}"));
@@ -169,7 +169,7 @@ const OPERATIONS: [Operation; 15] = [
     },
     Operation {
         name: "mount: mkdir and a file",
-        budget: [3, 8 * KIB, 3, 1100],
+        budget: [3, 7 * KIB, 3, 720],
         content_bytes: 4 * KIB,
         run: |scene, number, content| {
             let directory = scene.mount().path(&format!("mounted/directory-{number}"));

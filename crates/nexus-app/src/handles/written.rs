@@ -52,6 +52,7 @@ pub(crate) async fn written(
     Ok(WriteHandleResponse {
         ends: progress.ends.clone(),
         version: progress.version,
+        flushed: None,
     })
 }
 

@@ -1,7 +1,7 @@
 //! Changes that also set or return attributes, so that a mount needs no second call.
 
 use nexus_api::{Replace, Stat};
-use nexus_kernel::{Durability, Error, Result};
+use nexus_kernel::{Durability, Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_proto::{Field, v1};
 
@@ -31,6 +31,7 @@ impl Inodes {
             durability: self.durability,
         };
         let changed = change!(self.remove, request)?;
+        self.note_change(parent, Some(Revision(changed.revision)));
         changed.stat.map(received).transpose()
     }
 
@@ -55,6 +56,8 @@ impl Inodes {
             durability: self.durability,
         };
         let changed = change!(self.rename, request)?;
+        let ino = changed.stat.as_ref().map_or(to.0, |moved| moved.ino);
+        self.note_change(ino, Some(Revision(changed.revision)));
         changed.stat.map(received).transpose()
     }
 
@@ -91,7 +94,7 @@ impl Inodes {
         let answer = change!(self.write_and_get_attributes, request)?;
         let left = set.filter(|_| !answer.attributes_set);
         let both = answer.written.zip(answer.stat);
-        let (v1::WriteHandleResponse { ends, version }, stat) =
+        let (v1::WriteHandleResponse { ends, version, .. }, stat) =
             both.ok_or_else(|| malformed_response("the written file has no attributes"))?;
         let stat = match left {
             Some(set) if finish == Finish::Fsync => {
@@ -99,6 +102,7 @@ impl Inodes {
                 durable.set_attributes(stat.ino, set).await?
             }
             Some(set) => self.set_attributes(stat.ino, set).await?,
+            None if finish == Finish::Flush => self.noting_changed(received(stat)?),
             None => received(stat)?,
         };
         Ok((Written { ends, version }, stat))

@@ -33,6 +33,7 @@ impl Inodes {
             length,
             durability: self.durability,
         };
-        change!(self.zero_range, request).map(drop)
+        self.note_flushed(change!(self.zero_range, request)?.flushed);
+        Ok(())
     }
 }

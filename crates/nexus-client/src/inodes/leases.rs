@@ -40,7 +40,7 @@ impl Inodes {
         };
         let mut made = change!(self.make, request)?;
         let leased = leased_directory(made.leased.take().unwrap_or_default())?;
-        Ok((opened(made)?, leased))
+        Ok((self.noting_made(made)?, leased))
     }
 
     /// Opens up to [`OPEN_AHEAD_MAX`](crate::OPEN_AHEAD_MAX) files for reading, and returns their

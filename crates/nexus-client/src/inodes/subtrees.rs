@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use nexus_kernel::{Result, Timestamp};
+use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_proto::v1::deferred_change::Action;
 use nexus_proto::v1::{self, FileKind};
@@ -113,6 +113,7 @@ impl Inodes {
         changes: Vec<DeferredChange>,
         versions: HashMap<u64, u64>,
     ) -> Result<()> {
+        let inos: Vec<_> = changes.iter().map(|it| (it.sequence, it.ino.0)).collect();
         let changes = changes.into_iter().map(|change| v1::DeferredChange {
             sequence: change.sequence,
             time_ns: change.time.0,
@@ -125,7 +126,18 @@ impl Inodes {
             after,
             changes: changes.collect(),
         };
-        change!(self.apply_deferred, request).map(drop)
+        let answer = change!(self.apply_deferred, request);
+        let (end, revision) = match &answer {
+            Ok(applied) => (u64::MAX, applied.revision.map(Revision)),
+            Err(error) => {
+                let refused = error.fact("sequence").and_then(|it| it.parse().ok());
+                (refused.unwrap_or(0), None)
+            }
+        };
+        for (_, ino) in inos.into_iter().filter(|it| it.0 < end) {
+            self.tell(ino, revision);
+        }
+        answer.map(drop)
     }
 }
 

@@ -52,6 +52,8 @@ pub(crate) struct Table {
     notifier: SetOnce<Notifier>,
     home_news: Arc<Invalidator>,
     following: Following,
+    /// A loss of changes that was reported while a zone was being closed, and so to no program.
+    pub(super) unreported_loss: Mutex<Option<Error>>,
     places: Places,
     /// The kernel's numbers for the inodes that a rename is taking to another zone.
     in_transit: watch::Sender<HashSet<Ino>>,
@@ -187,6 +189,7 @@ impl Table {
             notifier: SetOnce::new(),
             home_news: news_of(this, None),
             following: Following::default(),
+            unreported_loss: Mutex::default(),
             places: Places::default(),
             in_transit: watch::Sender::new(HashSet::new()),
             uses: AtomicU64::new(0),
@@ -362,6 +365,9 @@ impl Table {
             && error.fact("mount_ended").is_none()
         {
             tracing::warn!(?error, "cannot make the changes in a mounted zone durable");
+            if error.fact("changes_lost").is_some() {
+                *self.unreported_loss.lock() = Some(error);
+            }
             // Other zones are tried before this one is tried again.
             zone.last_use.store(self.next_use(), Ordering::Relaxed);
             return;

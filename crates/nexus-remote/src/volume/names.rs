@@ -78,6 +78,8 @@ impl RemoteVolume {
             head: Bytes::new(),
             size_max: None,
         };
+        self.inodes
+            .note_change(opened.stat.ino, Some(opened.stat.revision));
         Ok((opened, None))
     }
 
@@ -86,7 +88,10 @@ impl RemoteVolume {
             let removed = self.inodes.remove_and_get_parent(parent.0, name, directory);
             match removed.await {
                 // An earlier attempt of this call removed the entry.
-                Err(error) if again && error.kind() == Kind::NotFound => Ok(None),
+                Err(error) if again && error.kind() == Kind::NotFound => {
+                    self.inodes.note_change(parent.0, None);
+                    Ok(None)
+                }
                 removed => removed,
             }
         };
@@ -152,7 +157,8 @@ impl RemoteVolume {
             // An earlier attempt of this call may have moved the entry.
             Err(error) if again && error.kind() == Kind::NotFound => {
                 let moved = self.inodes.lookup(to.0, to.1, &latest()).await;
-                moved.map(|_| None).map_err(|_| error)
+                self.inodes.note_change(moved.map_err(|_| error)?.ino, None);
+                Ok(None)
             }
             renamed => renamed,
         }
@@ -170,6 +176,7 @@ impl RemoteVolume {
                     let found = self.inodes.lookup(parent.0, name, &latest()).await?;
                     // If the inode matches, an earlier attempt of this call created the link.
                     if found.ino == ino.0 {
+                        self.inodes.note_change(found.ino, Some(found.revision));
                         Ok((found, false))
                     } else {
                         Err(error)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use nexus_client::{Client, PrincipalKind};
 use nexus_fuse_engine::{Caller, MountedVolume};
-use nexus_kernel::{Durability, Result};
+use nexus_kernel::{Durability, Result, Revision};
 use nexus_service_api::Clock;
 use nexus_types::Ino;
 
@@ -18,6 +18,7 @@ use crate::locks::Locks;
 use crate::open_files::OpenFiles;
 use crate::read_ahead::Prefetching;
 use crate::shared::Shared;
+use crate::unsynced::Unsynced;
 
 /// The number of mounted zones that this process has opened.
 static ENTERED: AtomicU64 = AtomicU64::new(0);
@@ -28,7 +29,7 @@ pub struct Options {
     /// How long a call is retried before it fails.
     pub patience: Duration,
     /// The durability with which changes and flushed writes are acknowledged. With relaxed
-    /// durability, a node that crashes may lose them, and the volume does not detect the loss.
+    /// durability, a node that crashes may lose them, which a later sync reports.
     pub durability: Durability,
     /// The source of the current time.
     pub clock: Arc<dyn Clock>,
@@ -71,6 +72,11 @@ impl RemoteVolume {
         let inodes = client.inodes(options.durability);
         let open = OpenFiles::start(inodes.clone());
         let locks = Locks::start(inodes.clone(), Arc::clone(&open)).await?;
+        let began = match options.durability {
+            Durability::Relaxed => client.revision().await?,
+            Durability::Sync => Revision::ZERO,
+        };
+        let unsynced = Unsynced::new(client.clone(), locks.clone(), options.patience, began);
         let shared = Arc::new(Shared {
             patience: options.patience,
             durability: options.durability,
@@ -79,6 +85,7 @@ impl RemoteVolume {
             prefetching: Prefetching::default(),
             contents: OnceLock::new(),
             locks,
+            unsynced,
             outermost,
             client: client.clone(),
             clock: options.clock,
@@ -91,7 +98,7 @@ impl RemoteVolume {
         });
         Ok(Self {
             client,
-            inodes,
+            inodes: shared.unsynced.watching(inodes),
             caller: Caller::default(),
             shared,
         })
@@ -160,8 +167,9 @@ impl RemoteVolume {
     pub(crate) fn for_caller(&self, caller: &Caller) -> Self {
         let (session, program) = (caller.session.as_deref(), caller.program.as_deref());
         let client = self.client.acting_for(session, program);
+        let inodes = client.inodes(self.shared.durability);
         Self {
-            inodes: client.inodes(self.shared.durability),
+            inodes: self.shared.unsynced.watching(inodes),
             client,
             caller: caller.clone(),
             shared: Arc::clone(&self.shared),

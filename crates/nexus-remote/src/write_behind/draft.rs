@@ -12,9 +12,9 @@ use nexus_types::{DeferredAction, Ino, OpenMode};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::sender::late;
 use super::state::Behind;
 use super::subtrees::{Deferred, Subtrees};
+use crate::losses::late;
 use crate::volume::RemoteVolume;
 
 /// The largest content that is queued.

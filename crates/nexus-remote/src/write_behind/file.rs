@@ -19,8 +19,8 @@ use super::state::Behind;
 pub(super) struct BehindFile {
     behind: Arc<Behind>,
     inner: Inner,
-    /// The number of the volume's refusals that came before the open or the last `fsync`.
-    refusals_seen: Mutex<u64>,
+    /// The number of the volume's losses that came before the open or the last `fsync` of a draft.
+    losses_seen: Mutex<u64>,
     /// Whether the file was truncated on open and not written since. That alone is committed only at
     /// the final close, because a shell closes a duplicate of the descriptor before it writes.
     is_only_truncated: AtomicBool,
@@ -51,11 +51,11 @@ impl BehindFile {
     }
 
     fn new(behind: Arc<Behind>, inner: Inner) -> Self {
-        let earlier = behind.state.lock().refusals.count();
+        let earlier = behind.remote.shared().unsynced.losses().count();
         Self {
             behind,
             inner,
-            refusals_seen: Mutex::new(earlier),
+            losses_seen: Mutex::new(earlier),
             is_only_truncated: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
         }
@@ -131,20 +131,20 @@ impl VolumeFile for BehindFile {
     }
 
     async fn fsync(&self) -> Result<()> {
-        let synced = match &self.inner {
+        match &self.inner {
             Inner::Draft(draft) => {
                 let flushed = draft.flush().await;
                 self.behind.drain().await;
-                flushed.and(self.behind.remote.shared().sync().await)
+                let unsynced = &self.behind.remote.shared().unsynced;
+                let sync = Box::pin(unsynced.sync());
+                let synced = unsynced.sync_file(self.ino(), &self.losses_seen, sync);
+                synced.await.and(flushed)
             }
             Inner::OnNode { file, .. } => {
                 self.behind.drain().await;
                 file.fsync().await
             }
-        };
-        let mut seen = self.refusals_seen.lock();
-        let refusals = &mut self.behind.state.lock().refusals;
-        refusals.report_to_file(self.ino(), &mut seen).and(synced)
+        }
     }
 
     async fn lock(&self, lock: &FileLock) -> Result<Revision> {

@@ -268,6 +268,8 @@ impl Behind {
         let answer = timeout(CALL_TIMEOUT, self.remote.inodes().reserve_inodes(top.0)).await;
         let mut state = self.state.lock();
         match answer {
+            // A node that has lost a reservation grants it again, but would refuse its next batch.
+            Ok(Ok(unused)) if state.outbox.relies_on(unused.start) => state.end_lease(),
             Ok(Ok(unused)) if state.lease.now().is_some() => {
                 state.lease.reservation = Some(Reservation {
                     first: unused.start,

@@ -1,4 +1,4 @@
-//! The queue of deferred changes that the node has not yet confirmed.
+//! The queue of deferred changes that the node has not yet applied.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -123,6 +123,11 @@ impl Outbox {
     pub(super) fn done(&self) -> u64 {
         let oldest = self.queue.front();
         oldest.map_or(self.newest, |oldest| oldest.change.sequence - 1)
+    }
+
+    /// Returns whether the next batch under a reservation would build on earlier changes.
+    pub(super) fn relies_on(&self, reservation: u64) -> bool {
+        self.applied.0 == reservation
     }
 
     /// Returns the oldest changes, as far as they can share a call.

@@ -1,73 +1,19 @@
 //! Sends the queued changes in batches, and keeps what the node has refused for `fsync` to report.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Error, Kind, Result};
-use nexus_types::{DeferredAction, DeferredChange, Ino};
-use tokio::time::Instant;
+use nexus_types::{DeferredAction, DeferredChange};
 
 use super::outbox::{Batch, affected};
 use super::state::{Behind, State};
+use crate::losses::Losses;
 use crate::retry::with_retries;
 use crate::volume::RemoteVolume;
 
 /// How long changes are collected for a batch if nobody waits for them.
 const GATHER_FOR: Duration = Duration::from_millis(5);
-
-/// How long every `fsync` of a directory fails after a refusal. One failure would not be enough,
-/// because it might go to another program than the one whose changes were lost.
-const DIRECTORIES_FAIL_FOR: Duration = Duration::from_mins(1);
-/// The maximum number of files that are remembered as incomplete.
-const INCOMPLETE_MAX: usize = 1 << 16;
-
-/// The refusals of deferred changes.
-#[derive(Default)]
-pub(super) struct Refusals {
-    count: u64,
-    /// The last refusal, and when it came.
-    last: Option<(Error, Instant)>,
-    /// Whether an `fsync` of a directory has reported the last refusal.
-    is_reported: bool,
-    /// The files that lack a change, until an `fsync` of the file has reported that.
-    incomplete: HashSet<Ino>,
-}
-
-impl Refusals {
-    pub(super) fn count(&self) -> u64 {
-        self.count
-    }
-
-    /// Fails if a change to a file was refused, or any change after the first `seen` refusals.
-    pub(super) fn report_to_file(&mut self, ino: Ino, seen: &mut u64) -> Result<()> {
-        let has_news = std::mem::replace(seen, self.count) < self.count;
-        let is_affected = self.incomplete.remove(&ino) || has_news;
-        match &self.last {
-            Some((cause, _)) if is_affected => Err(late(cause)),
-            _ => Ok(()),
-        }
-    }
-
-    /// Fails if a change was refused lately, or if no directory has reported that yet.
-    pub(super) fn report_to_directory(&mut self) -> Result<()> {
-        let was_reported = std::mem::replace(&mut self.is_reported, true);
-        match &self.last {
-            Some((cause, at)) if !was_reported || at.elapsed() < DIRECTORIES_FAIL_FOR => {
-                Err(late(cause))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn add(&mut self, error: Error, lost: &[DeferredChange]) {
-        let room = INCOMPLETE_MAX - self.incomplete.len();
-        self.incomplete
-            .extend(lost.iter().take(room).map(|change| change.ino));
-        self.count += 1;
-        (self.last, self.is_reported) = (Some((error, Instant::now())), false);
-    }
-}
 
 impl Behind {
     /// Sends batches until the outbox is empty.
@@ -90,7 +36,7 @@ impl Behind {
             let mut state = self.state.lock();
             match sent {
                 Ok(()) => state.outbox.applied(u64::MAX),
-                Err(error) => state.refused(error),
+                Err(error) => state.refused(error, &mut self.remote.shared().unsynced.losses()),
             }
             self.done.send_replace(state.outbox.done());
         }
@@ -108,7 +54,7 @@ async fn apply(by: &RemoteVolume, batch: &Batch) -> Result<()> {
 
 impl State {
     /// Discards what cannot be applied after an error, and stops deferring changes.
-    fn refused(&mut self, error: Error) {
+    fn refused(&mut self, error: Error, losses: &mut Losses) {
         let sequence = error.fact("sequence").and_then(|text| text.parse().ok());
         let lost = match sequence.filter(|_| error.kind() != Kind::Unavailable) {
             Some(sequence) => {
@@ -123,7 +69,7 @@ impl State {
             first = lost.first().map(describe),
             "the node did not apply changes that programs were already told of; they are lost, and fsync reports that"
         );
-        self.refusals.add(error, &lost);
+        losses.add(error, lost.iter().map(|change| change.ino));
         self.lease.pause();
         self.end_lease();
     }
@@ -137,18 +83,4 @@ fn describe(change: &DeferredChange) -> String {
         DeferredAction::Fill(_) => format!("writing inode {}", change.ino),
         DeferredAction::SetAttributes(_) => format!("changing inode {}", change.ino),
     }
-}
-
-/// Returns the error with which a refusal is reported later. It keeps the kinds that tell a program
-/// about its rights or its space.
-pub(super) fn late(cause: &Error) -> Error {
-    let kind = match cause.kind() {
-        kind @ (Kind::LimitExceeded | Kind::PermissionDenied | Kind::Unauthenticated) => kind,
-        _ => Kind::Unavailable,
-    };
-    let message = format!("an earlier change was not stored: {}", cause.message());
-    let facts = cause.context().iter();
-    facts.fold(Error::new(kind, message), |error, (name, value)| {
-        error.with(name, value)
-    })
 }

@@ -11,7 +11,6 @@ use tokio::sync::{Notify, watch};
 use super::draft::Draft;
 use super::lease::Lease;
 use super::outbox::Outbox;
-use super::sender::Refusals;
 use super::subtrees::{Deferred, Subtrees};
 use crate::volume::RemoteVolume;
 
@@ -43,7 +42,6 @@ pub(super) struct State {
     /// The new files that have not been opened yet.
     pub(super) unopened: HashSet<Ino>,
     pub(super) is_sending: bool,
-    pub(super) refusals: Refusals,
 }
 
 impl Behind {

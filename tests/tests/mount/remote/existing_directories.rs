@@ -2,7 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 use nexus_tests::{Home, Node, sh};
@@ -115,6 +115,84 @@ fn a_lock_file_and_a_move_are_seen_across_mounts() {
         remote.unmount();
     }
     other.unmount();
+    assert!(node.stop().success());
+}
+
+fn remove_old(top: &Path) {
+    fs::remove_file(top.join("old")).unwrap();
+}
+
+fn replace_old(top: &Path) {
+    fs::write(top.join("new"), "replaced").unwrap();
+    fs::rename(top.join("new"), top.join("old")).unwrap();
+}
+
+fn fill_new_directory(top: &Path) {
+    fs::create_dir(top.join("empty/new")).unwrap();
+    fs::write(top.join("empty/new/file"), "new").unwrap();
+}
+
+fn append_to_old(top: &Path) -> String {
+    let mut options = File::options();
+    let file = options.create(true).append(true).open(top.join("old"));
+    file.unwrap().write_all(b" and mine").unwrap();
+    read_old(top)
+}
+
+fn overwrite_old(top: &Path) -> String {
+    fs::write(top.join("old"), "mine").unwrap();
+    read_old(top)
+}
+
+fn read_old(top: &Path) -> String {
+    fs::read_to_string(top.join("old")).unwrap_or_else(|error| error.to_string())
+}
+
+fn read_new(top: &Path) -> String {
+    fs::read_to_string(top.join("empty/new/file")).unwrap()
+}
+
+fn count_names(top: &Path) -> String {
+    fs::read_dir(top).unwrap().count().to_string()
+}
+
+/// A change on the relaxed mount, and what a program then does on the local one.
+type Case = (fn(&Path), fn(&Path) -> String);
+
+#[test]
+fn a_local_mount_sees_deferred_changes_and_loses_no_write_to_them() {
+    let home = Home::new();
+    let local = home.mount_point();
+    fs::create_dir(&local).unwrap();
+    let node = home.start_with(&[("NEXUS_MOUNT_DIRECTORY", local.to_str().unwrap())]);
+    let disk = tempfile::tempdir().unwrap();
+    let cases: [Case; 5] = [
+        (remove_old, overwrite_old),
+        (replace_old, append_to_old),
+        (replace_old, read_old),
+        (remove_old, count_names),
+        (fill_new_directory, read_new),
+    ];
+    for (number, (change, look)) in cases.into_iter().enumerate() {
+        let name = number.to_string();
+        let (oracle, theirs) = (disk.path().join(&name), local.join(&name));
+        for top in [&oracle, &theirs] {
+            fs::create_dir_all(top.join("empty")).unwrap();
+            fs::write(top.join("old"), "old").unwrap();
+            // The kernel caches the name, the content and the listing.
+            assert_eq!([read_old(top), count_names(top)], ["old", "2"]);
+        }
+        // A mount requests no lease for a while after a recall, so each case has its own.
+        let remote = Remote::mount_with(node.cli(), &["--relaxed"]);
+        change(&oracle);
+        keep_busy(&remote.path(&name));
+        change(&remote.path(&name));
+        assert_eq!(look(&theirs), look(&oracle), "case {number}");
+        // Unmounting fails if the node has refused a deferred change.
+        remote.unmount();
+        assert_eq!(read_old(&theirs), read_old(&oracle), "case {number}");
+    }
+    assert!(requests(&node, &["ApplyDeferred"]) > 0);
     assert!(node.stop().success());
 }
 

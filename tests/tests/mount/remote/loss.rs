@@ -6,7 +6,9 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use nexus_tests::{Cluster, Home, Node, Process, WAIT_MAX};
+use nexus_tests::{Cluster, Home, Node, Process, WAIT_MAX, sh};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
 
 use super::{EIO, Remote, errno};
 
@@ -289,6 +291,98 @@ fn what_is_written_through_two_descriptors_is_sent_again_in_order() {
     assert_eq!(http.read("/file").ok().text(), "abccbd");
     mounted.unmount();
     assert!(node.terminate().success());
+}
+
+/// Runs its first order as Python, and then checks that calls fail just if the next order is `lost`.
+const RELAXED: &str = r#"
+import errno, os, sys
+def sync(path): os.fsync(os.open(path, os.O_RDONLY))
+def write(path, content=b"content"):
+    with open(path, "wb") as file: file.write(content)
+kept, calls = "top/made/kept", [(sync, "top"), (sync, ".")]
+os.mkdir("top/made"); write(kept); sync("top")
+print("synced", flush=True)
+exec(sys.stdin.readline())
+print("changed", flush=True)
+expected = errno.EIO if sys.stdin.readline() == "lost\n" else None
+for call, argument in calls:
+    try:
+        result = call(argument)
+    except OSError as error:
+        result = error.errno
+    assert result == expected, (argument, result)
+print("done", flush=True)
+"#;
+
+const DEFERRED: &str = "os.chmod(kept, 0o600); write('top/made/lost'); \
+    held = os.open('top/made/held', os.O_CREAT | os.O_WRONLY); os.write(held, b'content'); \
+    calls += [(sync, kept), (os.close, held)]";
+const LARGE: &str = "write(kept, os.urandom(2 << 20)); calls += [(sync, kept)]";
+const MOVED: &str = "os.rename('top/made', 'top/moved')";
+
+/// Copies the data folder as a crash at this moment would leave it.
+fn copy_data(home: &Home, node: &Node<'_>) {
+    let process = node.process();
+    let pid = Pid::from_raw(process.id().cast_signed()).expect("it has started");
+    kill_process(pid, Signal::STOP).expect("it is our own process");
+    let is_stopped = || process.status_field("State:").starts_with('T');
+    super::eventually("the node stands still", is_stopped);
+    let data = home.data();
+    sh(home.folder(), &format!("cp -a '{}' copy", data.display()));
+    kill_process(pid, Signal::CONT).expect("it is our own process");
+}
+
+/// Makes changes in a relaxed mount, and restarts the node with or without them.
+fn restart_after(changes: &str, in_subzone: bool, are_lost: bool) {
+    let home = Home::new();
+    let node = home.start();
+    let (address, http) = (node.address().to_owned(), node.http());
+    http.write("/top/first", "first").ok();
+    if in_subzone {
+        let split = json!({"path": "/top", "independent": false});
+        http.post("/api/v2/mounts/split", &split).ok();
+    }
+    let mounted = Remote::mount_with(node.cli(), &["--relaxed"]);
+    let mut writer = Writer::start(mounted.root(), RELAXED);
+    writer.wait_until_it_says("synced");
+    copy_data(&home, &node);
+    writer.order(changes);
+    writer.wait_until_it_says("changed");
+    // This recalls the leases, so the mount has nothing left to send.
+    http.get("/api/v2/list?path=/top&recursive=true").ok();
+    if are_lost {
+        node.kill();
+        fs::remove_dir_all(home.data()).expect("the node has ended");
+        fs::rename(home.folder().join("copy"), home.data()).expect("it was copied");
+    } else {
+        assert!(node.stop().success());
+    }
+    let _node = start_again(&home, &address);
+    let kept = http.read("/top/made/kept").ok().body.len();
+    assert_eq!(kept, if are_lost { "content".len() } else { 2 << 20 });
+    writer.order(if are_lost { "lost" } else { "kept" });
+    assert_eq!(writer.finish(), 1, "{changes}");
+    drop(mounted);
+}
+
+#[test]
+fn fsync_and_close_report_deferred_changes_that_a_killed_node_has_lost() {
+    restart_after(DEFERRED, false, true);
+}
+
+#[test]
+fn fsync_reports_other_relaxed_changes_that_a_killed_node_has_lost() {
+    for (changes, in_subzone) in [(LARGE, false), (MOVED, false), (LARGE, true)] {
+        restart_after(changes, in_subzone, true);
+    }
+}
+
+#[test]
+fn a_clean_restart_fails_no_fsync_in_a_relaxed_mount() {
+    let changes = format!("{DEFERRED}; {LARGE}; os.mkdir('top/a'); os.rename('top/a', 'top/b')");
+    for in_subzone in [false, true] {
+        restart_after(&changes, in_subzone, false);
+    }
 }
 
 /// Waits until the files are made: the rest may be on its way.

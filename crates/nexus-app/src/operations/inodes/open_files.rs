@@ -185,7 +185,20 @@ async fn write(
     Raw(request): Raw<WriteHandleRequest>,
 ) -> Result<Raw<WriteHandleResponse>> {
     let open = call.zone()?.handles.get(&call.files, request.handle)?;
-    write_at(&call, &open, request, None, None).await.map(Raw)
+    let finish = messages::finish(request.finish)?;
+    let mut written = write_at(&call, &open, request, None, None).await?;
+    if finish == Finish::Flush {
+        written.flushed = Some(flushed(&open).await?);
+    }
+    Ok(Raw(written))
+}
+
+async fn flushed(open: &Open) -> Result<FlushedFile> {
+    let stat = open.handle.stat().await?;
+    Ok(FlushedFile {
+        ino: stat.ino.0,
+        revision: if stat.links > 0 { stat.revision.0 } else { 0 },
+    })
 }
 
 /// Applies a write that was made at `time`, or now, and the attributes that were changed after it.
@@ -255,11 +268,13 @@ async fn zero_range(
     }
     let open = handles.get(&call.files, request.handle)?;
     zeroed(&open, request.sequence, request.offset, request.length).await?;
-    match durability {
-        nexus_kernel::Durability::Sync => open.handle.fsync().await?,
-        nexus_kernel::Durability::Relaxed => open.handle.flush().await?,
+    if durability == nexus_kernel::Durability::Sync {
+        open.handle.fsync().await?;
+        return Ok(Raw(ZeroRangeResponse::default()));
     }
-    Ok(Raw(ZeroRangeResponse {}))
+    open.handle.flush().await?;
+    let flushed = Some(flushed(&open).await?);
+    Ok(Raw(ZeroRangeResponse { flushed }))
 }
 
 fn check_length(length: u32) -> Result<()> {

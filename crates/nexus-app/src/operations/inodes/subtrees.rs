@@ -41,10 +41,10 @@ pub(super) fn serve(table: &mut Table) {
         let changes = request.changes.into_iter().map(change);
         let changes = changes.collect::<Result<_>>()?;
         let (reservation, after) = (request.reservation, request.after);
-        call.files
-            .apply_deferred_expecting(reservation, after, changes, versions)
-            .await?;
-        Ok(Raw(ApplyDeferredResponse {}))
+        let files = call.files;
+        let applied = files.apply_deferred_expecting(reservation, after, changes, versions);
+        let revision = Some(applied.await?.0);
+        Ok(Raw(ApplyDeferredResponse { revision }))
     });
 }
 

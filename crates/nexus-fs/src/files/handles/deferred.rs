@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_kernel::{Durability, Error, Result, Timestamp};
+use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
@@ -56,10 +56,12 @@ impl Session {
     ) -> Result<()> {
         self.apply_deferred_expecting(reservation, after, changes, HashMap::new())
             .await
+            .map(drop)
     }
 
     /// Works like [`apply_deferred`](Self::apply_deferred). `versions` has, by the sequence number
-    /// of a change, the version of the file that it removes or replaces.
+    /// of a change, the version of the file that it removes or replaces. Returns the revision of
+    /// the last commit under the reservation.
     ///
     /// # Errors
     ///
@@ -70,7 +72,7 @@ impl Session {
         after: u64,
         changes: Vec<DeferredChange>,
         versions: HashMap<u64, u64>,
-    ) -> Result<()> {
+    ) -> Result<Revision> {
         if changes.len() > CHANGES_MAX {
             let error = Error::limit("a call may carry at most 1,024 changes; split it");
             return Err(error.with("changes", changes.len()));
@@ -89,7 +91,7 @@ impl Session {
             tokio::task::coop::consume_budget().await;
         }
         self.review_subtree_leases();
-        Ok(())
+        reservations::last_commit(&self.caller, reservation).await
     }
 
     async fn apply_one(

@@ -113,7 +113,8 @@ impl Session {
         Ok(())
     }
 
-    /// Creates a hard link to a file or symbolic link.
+    /// Creates a hard link to a file or symbolic link. The attributes include an open file's
+    /// unflushed changes, as those of [`getattr`](Self::getattr) do.
     ///
     /// # Errors
     ///
@@ -130,7 +131,15 @@ impl Session {
             at: child(parent, name),
         };
         let changed = self.caller.run(Step::ByInode(step), durability).await?;
-        Ok(changed.into_stat())
+        let linked = changed.into_stat();
+        let Some(file) = self.zone.handles.get(ino.0) else {
+            return Ok(linked);
+        };
+        // A remote mount takes the change time for that of the commit, and so of the directory.
+        Ok(Stat {
+            changed: linked.changed,
+            ..file.stat(&self.zone).await?
+        })
     }
 
     /// Returns the inode that has a name, if that is known without asking a store. It checks no

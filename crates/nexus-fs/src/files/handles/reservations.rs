@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use nexus_kernel::{Durability, Error, Guard, KeyRange, Op, Result};
+use nexus_kernel::{Durability, Error, Guard, KeyRange, Op, Result, Revision};
 use nexus_tree::inos;
 use nexus_tree::receipts::digest;
 
@@ -64,6 +64,13 @@ pub(super) async fn reserve(caller: &Caller) -> Result<Range<u64>> {
     tree.commit_rows(Vec::new(), ops, Durability::Relaxed)
         .await?;
     Ok(unused)
+}
+
+/// Returns the revision of the last commit under a reservation.
+pub(super) async fn last_commit(caller: &Caller, first: u64) -> Result<Revision> {
+    let view = caller.tree.view(At::Latest).await?;
+    let row = view.get(&key(first)).await?;
+    Ok(row.ok_or_else(lost)?.revision)
 }
 
 impl Reservation {
