@@ -131,7 +131,9 @@ const FORMAT_VERSION_REPLICAS: u32 = 13;
 /// The storage format of a subzone and its parent, between which older versions would pass on no rules.
 /// A zone with a record of reads has it too, because older versions would record none.
 const FORMAT_VERSION_SUBZONES: u32 = 14;
-const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_SUBZONES;
+/// The storage format of a zone in which a fork has been updated. Older versions would show its first base.
+const FORMAT_VERSION_UPDATES: u32 = 15;
+const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_UPDATES;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
