@@ -43,6 +43,7 @@ const FILES: &[&str] = &[
     "nexus/v1/subscriptions.proto",
     "nexus/v1/workflows.proto",
     "nexus/v1/workspaces.proto",
+    "nexus/v1/proposals.proto",
     "nexus/v1/undo.proto",
     "nexus/v1/finding.proto",
     "nexus/v1/memories.proto",

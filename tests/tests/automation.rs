@@ -17,6 +17,7 @@ use crate::mcp::Program;
 use crate::sharing::{ok, refused};
 use crate::tour::{path_with_binaries, read_page, shell_blocks};
 
+mod approved_content;
 mod kafka;
 mod tls;
 mod workflows;

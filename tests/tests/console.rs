@@ -41,6 +41,11 @@ fn past_states_are_restored_and_forks_are_merged() {
 }
 
 #[test]
+fn proposals_and_skills_are_decided_in_the_inbox() {
+    run(&mut script("inbox"));
+}
+
+#[test]
 fn passages_are_found_and_memories_are_curated() {
     run(&mut script("knowledge"));
 }

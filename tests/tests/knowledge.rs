@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::sharing::{key, ok, refused};
 
+mod approvals;
 mod consolidation;
 mod documents;
 mod index;

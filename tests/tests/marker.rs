@@ -4,7 +4,8 @@
 //! copies, forks, indexes, runs commands or acts for a user. Eve, who has a read-write key but no
 //! role on those files, then calls every operation in
 //! [`marker/operations.txt`](marker/operations.txt). No response to her may contain the marker.
-//! The `guests` module repeats that for callers who come through a mount.
+//! The `guests` module repeats that for callers who come through a mount, and `proposals` for keys that
+//! can only propose.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::collections::BTreeSet;
@@ -19,6 +20,7 @@ use table::{Kind, Row};
 mod caller;
 mod guests;
 mod inodes;
+mod proposals;
 mod scene;
 mod table;
 

@@ -10,6 +10,7 @@ mod drive;
 mod flushes;
 mod kills;
 mod large_directory;
+mod proposing;
 mod remote;
 mod sandboxes;
 mod sites;

@@ -3,6 +3,7 @@
 use nexus_tests::{Cli, Home, http::Http};
 use serde_json::{Value, json};
 
+mod blame;
 mod complete;
 mod deleted;
 mod large;

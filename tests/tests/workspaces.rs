@@ -105,3 +105,54 @@ fn a_merge_of_what_is_no_fork_is_refused() {
             .contains("not a workspace")
     );
 }
+
+#[test]
+fn a_fork_starts_from_a_snapshot_and_is_updated_in_all_its_zones() {
+    use crate::sharing::{ok, refused};
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let start = "write -p /p/a one; write -p /p/sub/b one; snapshot create /p v1; write /p/a two; \
+        fork /p /old --at v1";
+    start.split("; ").for_each(|line| _ = ok(&cli, line));
+    assert_eq!(ok(&cli, "cat /old/a"), "one");
+    assert!(ok(&cli, "update /old").contains("updated /old"));
+    assert_eq!(ok(&cli, "cat /old/a"), "two");
+
+    let work = "rm -r /old; zones split /p/sub; fork /p /try; write /try/a ours; write /try/new new; \
+        write /p/a theirs; write /p/sub/b two";
+    work.split("; ").for_each(|line| _ = ok(&cli, line));
+    let again = format!("fork /p /again --at {}", node.http().revision());
+    refused(&cli, &again, "only within one zone");
+    cli.fails(["update", "/try"]);
+    node.kill();
+    let node = home.start();
+    let cli = node.cli();
+    let read = |path: &str| ok(&cli, &format!("cat {path}"));
+    assert_eq!(
+        ["/try/a", "/try/new", "/try/sub/b"].map(read),
+        ["ours", "new", "two"]
+    );
+    cli.fails(["merge", "/try"]);
+    ok(&cli, "update /try --strategy theirs");
+    ok(&cli, "merge /try");
+    assert_eq!(["/p/a", "/p/new"].map(read), ["ours", "new"]);
+
+    ok(&cli, "write /try/sub/b dropped");
+    ok(&cli, "update /try --discard");
+    assert_eq!(read("/try/sub/b"), "two");
+    refused(&cli, "update /p", "not a fork");
+}
+
+#[test]
+fn the_updated_fork_of_zone_format_15_has_its_base_its_past_and_its_conflict() {
+    let home = crate::crash::sample("zone-format-15");
+    let node = home.start();
+    let cli = node.cli();
+    assert_eq!(cli.ok(["cat", "/try/followed"]), "new");
+    assert_eq!(cli.ok(["cat", "/try/followed", "--at", "before"]), "old");
+    assert_eq!(cli.ok(["cat", "/try/contested"]), "fork");
+    cli.fails(["merge", "/try"]);
+    cli.ok(["merge", "/try", "--strategy", "theirs"]);
+    assert_eq!(cli.ok(["cat", "/p/contested"]), "fork");
+}

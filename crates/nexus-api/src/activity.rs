@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::{serde_as, skip_serializing_none};
 
+use crate::compare::{DiffMode, FileDiff};
 use crate::files::{At, FileKind};
 use crate::json::{Number, Rfc3339};
 use crate::operation::operations;
@@ -16,6 +17,9 @@ operations! { "history":
     ReviewSession => SessionReview:
         "review_session", Get "/api/v2/activity/changes", "Compare/ReviewSession"
         [Below(path_prefix), replica; FansOut as searches, names(actor)];
+    DiffSession => SessionDiff:
+        "diff_session", Get "/api/v2/activity/diff", "Compare/DiffSession"
+        [Paths(path, old_path), replica; Crosses by crate::crossing::Parts::of_session_diff];
     ListLastChanges => Vec<LastChange>:
         "last_changes", Post "/api/v2/last-changes", "Compare/ListLastChanges", reading
         [Paths(paths) at(at); Crosses as entries];
@@ -177,6 +181,42 @@ pub enum ChangedFileKind {
     Removed,
     /// The file was moved, and may also have been modified.
     Renamed,
+}
+
+/// Show the changes that a session made to one file, without those of others.
+///
+/// Give either `session` or `actor`, and the fields of one of the files that `review_session` lists.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DiffSession {
+    /// The name of the session.
+    pub session: Option<String>,
+    /// Show the work without a session of this principal, given as `kind:id`.
+    pub actor: Option<String>,
+    /// The path after the change or, for a removal, before it.
+    pub path: String,
+    /// For a rename, the previous path.
+    pub old_path: Option<String>,
+    /// The kind of effect. By default, the file exists at both revisions.
+    pub kind: Option<ChangedFileKind>,
+    /// The revision before the session first changed the file.
+    pub before: u64,
+    /// The revision at which the session last changed the file.
+    pub after: u64,
+    /// The output format. Defaults to `unified`.
+    #[serde(default)]
+    pub mode: DiffMode,
+}
+
+/// The changes that a session made to the content of one file.
+#[skip_serializing_none]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct SessionDiff {
+    /// One diff for each series of the session's saves that nobody else interrupted, oldest first.
+    pub diffs: Vec<FileDiff>,
+    /// Set if changes are left out, or if some may be by others. It says why.
+    pub incomplete: Option<String>,
 }
 
 /// Show who last changed each of several files.

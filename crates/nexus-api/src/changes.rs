@@ -325,6 +325,8 @@ pub struct Rename {
     pub from: String,
     /// The new path.
     pub to: String,
+    /// Fail unless the source still has this etag.
+    pub if_match: Option<String>,
     /// What to do when the destination exists.
     #[serde(default)]
     pub replace: Replace,
@@ -348,6 +350,8 @@ pub struct Copy {
     pub from: String,
     /// The path of the copy.
     pub to: String,
+    /// Fail unless the source still has this etag.
+    pub if_match: Option<String>,
     /// What to do when the destination exists.
     #[serde(default)]
     pub replace: Replace,

@@ -122,6 +122,25 @@ pub struct FileDiff {
     /// The byte-level comparison, for contents that are not UTF-8 text or are too large to compare
     /// as text.
     pub binary: Option<BinaryDiff>,
+    /// What to show a person in place of `diff`. Present for documents, notebooks, text that is not
+    /// UTF-8, and contents that are too large to compare.
+    pub readable: Option<ReadableDiff>,
+}
+
+/// A comparison of text that was extracted or decoded from two contents. It cannot be applied as a
+/// patch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ReadableDiff {
+    /// The hunks in the requested format, without the names of the files. It can be empty although
+    /// the contents differ.
+    #[serde(rename = "diff")]
+    pub text: String,
+    /// The number of lines added.
+    pub added: u64,
+    /// The number of lines removed.
+    pub removed: u64,
+    /// Sentences that say what was compared, and which changes are not shown. Always show them.
+    pub notes: Vec<String>,
 }
 
 /// A byte-level comparison of two contents that are not compared as text.

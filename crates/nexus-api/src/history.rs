@@ -97,6 +97,9 @@ pub struct Record {
     /// The changes to data other than files, made for the service that `operation` names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub service_rows: Vec<ServiceRow>,
+    /// For a merge, the principals other than the actor whose work it contains, as `kind:id`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub authors: Vec<String>,
 }
 
 /// A record of a service, such as an API key, that a commit changed.

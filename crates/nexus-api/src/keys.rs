@@ -22,6 +22,8 @@ operations! { "keys":
     RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey" [Zone; Stays];
     Delegate => NewKey: "delegate", Post "/api/v2/delegations", "Admin/Delegate" [Zone; Stays];
     ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations" [Zone; Stays];
+    ListProposingKeys => ProposingKeys:
+        "list_proposing_keys", Get "/api/v2/proposing-keys", "Admin/ListProposingKeys" [Zone; Stays];
     CreateS3Credential => S3Credential:
         "create_s3_credential", Post "/api/v2/s3/credentials", "Admin/CreateS3Credential" [Zone; Stays];
     AddS3Host => (): "add_s3_host", Post "", "Admin/AddS3Host" [Zone; Stays];
@@ -242,6 +244,10 @@ pub struct CreateKey {
     #[serde_as(as = "Option<Rfc3339>")]
     #[serde(default)]
     pub expires: Option<Timestamp>,
+    /// Let the key propose changes, which others see only after a person has accepted them. Its
+    /// `rights` are then `read-only`.
+    #[serde(default)]
+    pub propose: bool,
 }
 
 /// List API keys, including revoked and expired ones.
@@ -322,6 +328,10 @@ pub struct Delegate {
     /// When the delegation expires. It ends earlier if your own key does.
     #[serde_as(as = "Rfc3339")]
     pub until: Timestamp,
+    /// Let the agent propose changes, which others see only after a person has accepted them. Its
+    /// `rights` are then `read-only`. A proposing key that delegates `read-write` implies this.
+    #[serde(default)]
+    pub propose: bool,
 }
 
 /// List the keys that you delegated, directly or indirectly. Administrators see all delegations.
@@ -329,6 +339,20 @@ pub struct Delegate {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListDelegations {}
+
+/// List the read-only keys that can also propose changes: yours, and those that you delegated.
+/// Administrators see all.
+#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ListProposingKeys {}
+
+/// The keys that can propose changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ProposingKeys {
+    /// Their public ids, in order.
+    pub key_ids: Vec<String>,
+}
 
 /// The beginning of the name under which an S3 credential is listed among delegated keys.
 pub const S3_CREDENTIAL_NAME: &str = "S3 credential";

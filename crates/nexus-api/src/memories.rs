@@ -146,6 +146,8 @@ pub struct Memory {
     pub score: Option<f64>,
     /// The mount point through which the memory was recalled, if any.
     pub mount: Option<String>,
+    /// The etag of the file, if the memory was recalled, read or updated.
+    pub etag: Option<String>,
 }
 
 /// A period that a memory refers to. It consists of whole days in UTC.
@@ -288,7 +290,8 @@ pub struct Recollection {
     pub missing: Vec<String>,
 }
 
-/// Change the approval state, pin or importance of a memory.
+/// Change the approval state, pin or importance of a memory. An agent cannot approve a memory from
+/// its own chain of delegation.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -301,6 +304,8 @@ pub struct UpdateMemory {
     pub pinned: Option<bool>,
     /// The new importance, from 0 to 1.
     pub importance: Option<f64>,
+    /// Fail unless the memory has this etag, so that you approve what you reviewed.
+    pub if_match: Option<String>,
 }
 
 /// Erase a memory permanently, including from history, snapshots and forks. This cannot be undone.

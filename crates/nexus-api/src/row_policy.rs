@@ -1,7 +1,7 @@
 //! Looks up the policy of an operation for callers that have only its descriptor, a [`Row`].
 
 use crate::{
-    Policy, Retry, Row, activity, changes, compare, files, history, metadata, quotas, saves,
+    Policy, Retry, Row, activity, blame, changes, compare, files, history, metadata, quotas, saves,
     search, tasks,
 };
 
@@ -26,6 +26,7 @@ impl Row {
     fn policy(&self) -> Option<Policy> {
         let groups = [
             activity::OPERATIONS,
+            blame::OPERATIONS,
             changes::OPERATIONS,
             compare::OPERATIONS,
             files::OPERATIONS,

@@ -58,6 +58,8 @@ pub struct Save {
     pub path: Option<String>,
     /// The program that saved the file, if it is known.
     pub program: Option<String>,
+    /// The principal that merged the author's work from a fork, if that was somebody else.
+    pub merged_by: Option<String>,
 }
 
 /// For a node or peer that is too old to list saves, each version counts as one.
@@ -67,6 +69,7 @@ impl From<Version> for Save {
             version: Some(version.version),
             path: None,
             program: None,
+            merged_by: None,
             ..version.{etag, size, revision, created, author, current}
         })
     }

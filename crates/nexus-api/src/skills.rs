@@ -240,7 +240,8 @@ pub struct SkillProposal {
 }
 
 /// Approve or reject a proposed skill. This requires admin rights or write access to
-/// `/skills/shared`. Only administrators may approve their own proposals.
+/// `/skills/shared`. An agent cannot approve a skill from its own chain of delegation, and only
+/// administrators may approve their own proposals.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -135,7 +135,8 @@ pub struct CreateWebhook {
     /// matches.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// Only send these kinds of change, such as `file_write`.
+    /// Only send these kinds of change, such as `file_write`. The kinds `proposal_waiting` and
+    /// `proposal_decided` are sent only if they are listed.
     #[serde(default)]
     pub kinds: Vec<String>,
     /// Only send changes by this principal, given as `kind:id`.
@@ -217,7 +218,8 @@ pub struct CreateExporter {
     /// matches.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// Only send these kinds of change, such as `file_write`.
+    /// Only send these kinds of change, such as `file_write`. The kinds `proposal_waiting` and
+    /// `proposal_decided` are sent only if they are listed.
     #[serde(default)]
     pub kinds: Vec<String>,
     /// Only send changes by this principal, given as `kind:id`.

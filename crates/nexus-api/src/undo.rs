@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::{serde_as, skip_serializing_none};
 
+use crate::compare::FileDiff;
 use crate::files::At;
 use crate::jobs::Job;
 use crate::json::{Acknowledged, Number};
@@ -117,6 +118,9 @@ pub struct UndoReport {
     /// progress and its report. Undoing the session `undo-ID` reverts the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
+    /// If `diff` was set, the change to the content of each file in `effects`, ordered by path.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diffs: Vec<UndoDiff>,
 }
 
 impl UndoReport {
@@ -128,6 +132,8 @@ impl UndoReport {
         self.conflicts.extend(part.conflicts);
         self.merged.extend(part.merged);
         self.merged.sort();
+        self.diffs.extend(part.diffs);
+        self.diffs.sort_by(|one, other| one.path.cmp(&other.path));
         self.kept.extend(part.kept);
         self.remaining.extend(part.remaining);
         self.backups.extend(part.backups);
@@ -137,6 +143,18 @@ impl UndoReport {
         self.mounts.extend(part.mounts);
         self.replication = self.replication.or(part.replication);
     }
+}
+
+/// How an undo changes the content at one path.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct UndoDiff {
+    /// The path afterwards. For a removal, the path that was removed.
+    pub path: String,
+    /// The unified diff from the content before the undo to its result, without `old` and `new`.
+    pub diff: Option<FileDiff>,
+    /// Why `diff` is absent.
+    pub omitted: Option<String>,
 }
 
 /// Selected work that an undo leaves in effect.
@@ -293,6 +311,9 @@ pub struct Undo {
     /// Report what would happen without changing anything.
     #[serde(default)]
     pub dry_run: bool,
+    /// Also report how the text of each file changes, in `diffs`.
+    #[serde(default)]
+    pub diff: bool,
     /// What to do with files that others have changed since. `abort` (the default) undoes nothing,
     /// `skip` leaves those files unchanged, and `force` undoes them too, as far as that loses
     /// nothing that others created.

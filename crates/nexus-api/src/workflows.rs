@@ -396,6 +396,20 @@ pub struct Approval {
     /// When the step fails unless somebody has decided.
     #[serde_as(as = "Rfc3339")]
     pub expires: Timestamp,
+    /// The paths that the approval covers, as far as you may read them. It cannot be approved once
+    /// one of them has changed.
+    pub files: Vec<ApprovalFile>,
+}
+
+/// A file or directory that an approval covers.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct ApprovalFile {
+    /// The path.
+    pub path: String,
+    /// The etag that the file had when the approval was requested. Absent unless it was a regular
+    /// file.
+    pub etag: Option<String>,
 }
 
 /// A page of approvals.

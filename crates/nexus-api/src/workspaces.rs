@@ -12,7 +12,9 @@ use serde_with::{serde_as, skip_serializing_none};
 
 use crate::changes::Changed;
 use crate::crossing::{Outward, Parts, Rewriter};
+use crate::files::At;
 use crate::json::{Acknowledged, Number, Rfc3339};
+use crate::merge_review::{MergeReview, ReviewMerge, SelectedEntry};
 use crate::operation::operations;
 
 operations! { "workspaces":
@@ -23,17 +25,30 @@ operations! { "workspaces":
     GetWorkspace => Workspace: "get_workspace", Get "/api/v2/workspaces/info", "Workspaces/Get" [Path(path); Crosses];
     ListWorkspaces => WorkspacePage: "list_workspaces", Get "/api/v2/workspaces", "Workspaces/List" [Zone; FansOut];
     MakeFork => Changed: "fork", Post "/api/v2/forks", "Workspaces/Fork"
-        [Paths(from, to); FansOut as listed, enters(from), entries(to), durability(durability)];
+        [Paths(from, to); FansOut as listed, enters(from), entries(to), at(at), durability(durability)];
+    UpdateFork => ForkUpdate: "update_fork", Post "/api/v2/forks/update", "Workspaces/UpdateFork"
+        [Path(fork); FansOut, durability(durability)];
     ListForks => ForkPage: "list_forks", Get "/api/v2/forks", "Workspaces/ListForks" [Zone; FansOut, enters(of)];
     Merge => MergeReport: "merge", Post "/api/v2/merge", "Workspaces/Merge"
         [Paths(fork, into); FansOut by parts_of_merge];
+    ReviewMerge => MergeReview: "review_merge", Post "/api/v2/merge/review", "Workspaces/ReviewMerge"
+        [Paths(fork, into); FansOut by parts_of_review];
     MergeTexts => MergedText: "merge_texts", Post "/api/v2/merge/texts", "Files/MergeTexts", reading [Zone; Stays];
 }
 
 fn parts_of_merge(merge: &mut Merge) -> Parts<'_> {
     let parts = Parts::default().durability(&mut merge.durability);
     let parts = parts.enters(&mut merge.fork).enters(&mut merge.into);
+    let only = merge.only.iter_mut().flatten();
+    let parts = only.fold(parts, |parts, it| parts.entries(&mut it.path));
     let resolutions = merge.resolutions.iter_mut();
+    resolutions.fold(parts, |parts, it| parts.entries(&mut it.path))
+}
+
+fn parts_of_review(review: &mut ReviewMerge) -> Parts<'_> {
+    let parts = Parts::default().enters(&mut review.fork);
+    let parts = parts.enters(&mut review.into).entries(&mut review.paths);
+    let resolutions = review.resolutions.iter_mut();
     resolutions.fold(parts, |parts, it| parts.entries(&mut it.path))
 }
 
@@ -41,6 +56,7 @@ crate::outward! {
     Workspace { path path, name created_by }
     Fork { path path, inside origin_path, name created_by }
     MergeReport { path fork, path into, part changes, part conflicts, path backups }
+    ForkUpdate { path fork, part conflicts, path left_out }
     MergeChange { path path, path old_path }
     MergeConflict { path path }
 }
@@ -350,6 +366,9 @@ pub struct MakeFork {
     pub from: String,
     /// The path of the new fork.
     pub to: String,
+    /// The state to start from, such as a snapshot. Defaults to the latest state.
+    #[serde(default)]
+    pub at: At,
     /// Create missing parent directories of the fork.
     #[serde(default)]
     pub parents: bool,
@@ -358,6 +377,52 @@ pub struct MakeFork {
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
+}
+
+/// Update a fork from its origin.
+///
+/// The fork gets what has changed in the directory that was forked, and keeps its own changes.
+#[serde_as]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct UpdateFork {
+    /// The path of the fork.
+    pub fork: String,
+    /// How to handle conflicts: `report` (the default) keeps the fork's side, and the next merge reports
+    /// them too. `markers`, `ours` (the origin's side) and `theirs` (the fork's side) resolve them.
+    #[serde(default)]
+    pub strategy: MergeStrategy,
+    /// Drop the fork's own changes, so that it equals its origin.
+    #[serde(default)]
+    pub discard: bool,
+    /// Report the conflicts without changing anything.
+    #[serde(default)]
+    pub dry_run: bool,
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
+    #[serde_as(as = "Acknowledged")]
+    #[serde(default)]
+    pub durability: Durability,
+}
+
+/// What the update of a fork did, or would do.
+#[serde_as]
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ForkUpdate {
+    /// The path of the fork.
+    pub fork: String,
+    /// The revision of the origin that the fork is now based on.
+    #[serde_as(as = "Number")]
+    pub base: Revision,
+    /// The revision of the commit. Absent for a dry run, and if the fork was up to date.
+    #[serde_as(as = "Option<Number>")]
+    pub revision: Option<Revision>,
+    /// The conflicts, with their paths in the fork.
+    pub conflicts: Vec<MergeConflict>,
+    /// The paths at which the fork lacks an entry of its origin, because that is or came from a later fork.
+    pub left_out: Vec<String>,
 }
 
 /// List the forks that you may see.
@@ -395,6 +460,11 @@ pub struct Merge {
     /// merge fails with `conflict` if one of these paths has no conflict.
     #[serde(default)]
     pub resolutions: Vec<MergeResolution>,
+    /// The `token` of a review. The merge fails with `conflict` unless its result is the reviewed one.
+    pub reviewed: Option<String>,
+    /// Merge only these entries of the review, and the new directories above them. The merge fails with
+    /// `conflict` if they need others. The rest can be merged later.
+    pub only: Option<Vec<SelectedEntry>>,
     /// Report what would happen without changing anything.
     #[serde(default)]
     pub dry_run: bool,

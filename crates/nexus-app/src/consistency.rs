@@ -4,9 +4,9 @@
 use nexus_api::{
     AcquireLock, AddHook, AskSql, AutomationKind, ChangeGroup, CollectGarbage, Consistency,
     DeleteUser, DisableWorkflow, ErasePath, Forget, ImportSkills, Merge, NextTask, OffboardUser,
-    RemoveAgent, RemoveHook, RemoveWebhook, ReplicationLevel, RevokeKey, RevokePublicLink, Right,
-    RunRetention, SetPassword, SetQuota, StartJob, SuspendAgent, UpdateKey, UpdateUser, Verb,
-    WriteRelations,
+    RemoveAgent, RemoveHook, RemoveWebhook, ReplicationLevel, ReviewMerge, RevokeKey,
+    RevokePublicLink, Right, RunRetention, SetPassword, SetQuota, StartJob, SuspendAgent,
+    UpdateFork, UpdateKey, UpdateUser, Verb, WriteRelations,
 };
 use nexus_automation::approving_command;
 use nexus_dispatch::requests::{ExportArchive, Raw, Unrelate};
@@ -74,12 +74,14 @@ fn is_write(request: &AnyRequest) -> bool {
 /// Returns whether a request that needs the right to write only asks a question.
 fn is_query(request: &AnyRequest) -> bool {
     request.get::<AskSql>().is_some()
+        || request.get::<ReviewMerge>().is_some()
         || request.get().is_some_and(|it: &CollectGarbage| it.dry_run)
         || request.get().is_some_and(|it: &ErasePath| it.dry_run)
         || request.get().is_some_and(|it: &ImportSkills| it.dry_run)
         || request.get().is_some_and(|it: &Merge| it.dry_run)
         || request.get().is_some_and(|it: &RunRetention| it.dry_run)
         || request.get().is_some_and(|it: &StartJob| it.dry_run)
+        || request.get().is_some_and(|it: &UpdateFork| it.dry_run)
 }
 
 /// Returns the kind of rule that a request waits for, and its command. A change that is made in any other

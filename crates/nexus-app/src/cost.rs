@@ -52,11 +52,21 @@ impl Cost {
         } else if let Some(completion) = request.get::<CompleteTask>() {
             Self::of_steps(&completion.steps)
         } else if is!(
+            Blame,
             Copy,
             Undo,
             Restore,
             Merge,
+            ReviewMerge,
             MergeTexts,
+            UpdateFork,
+            ListProposals,
+            ReviewProposal,
+            AcceptProposal,
+            RejectProposal,
+            ReturnProposal,
+            SubmitProposal,
+            GetOwnProposal,
             ListActivity,
             ListDeleted,
             ReviewSession,
@@ -66,6 +76,9 @@ impl Cost {
         ) || request
             .get()
             .is_some_and(|it: &InBucket<DeleteObjects>| it.request.0.len() > LIGHT_BATCH_STEPS_MAX)
+            || request
+                .get()
+                .is_some_and(|it: &MakeFork| !it.at.is_latest())
         {
             Self::Plan(PLAN_BYTES)
         } else if lists_tree
@@ -77,6 +90,7 @@ impl Cost {
                 ReadLog,
                 ListLastChanges,
                 ListSaves,
+                DiffSession,
                 FindByMetadata,
                 FindByTag,
                 SubmitTasks,

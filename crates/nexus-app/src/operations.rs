@@ -40,6 +40,7 @@ mod maintenance;
 mod metadata;
 mod objects;
 mod people;
+mod proposals;
 mod public;
 mod quotas;
 mod records;
@@ -90,6 +91,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     quotas::serve(&mut table);
     audit::serve(&mut table);
     federation::serve(&mut table);
+    proposals::serve(&mut table);
     sites::serve(&mut table);
     backups::serve(&mut table);
     cluster::serve(&mut table);

@@ -36,6 +36,7 @@ impl ZoneContext {
                 .is_being_written(path)
                 .await?
                 .into(),
+            Question::Fingerprint => json!(files.fingerprint(path).await?),
             Question::Text => json!(yaml::text_of(files, path).await?),
             Question::Workflows => workflows::files_in(files, path).await?.into(),
             Question::Revision => files.revision().await?.0.into(),

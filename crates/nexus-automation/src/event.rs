@@ -8,15 +8,41 @@ use serde_json::{Value, json};
 use crate::context::rfc3339;
 use crate::yaml::unknown;
 
-pub(crate) fn kinds(names: &[String]) -> Result<Vec<ChangeKind>> {
-    let kind = |name: &String| {
-        let mut all = ChangeKind::ALL.iter().copied();
-        all.find(|kind| kind.as_str() == name).ok_or_else(|| {
-            let all = ChangeKind::ALL.iter().map(|kind| kind.as_str());
-            Error::invalid(format!("unknown kind of change {}", unknown(name, all)))
-        })
-    };
-    names.iter().map(kind).collect()
+pub(crate) const PROPOSAL_WAITING: &str = "proposal_waiting";
+pub(crate) const PROPOSAL_DECIDED: &str = "proposal_decided";
+const OF_PROPOSALS: [&str; 2] = [PROPOSAL_WAITING, PROPOSAL_DECIDED];
+
+/// The kinds of event that a subscriber has named. The events of proposals are never a default.
+#[derive(Clone, Default)]
+pub(crate) struct Kinds {
+    pub changes: Vec<ChangeKind>,
+    pub proposals: Vec<&'static str>,
+}
+
+impl Kinds {
+    pub(crate) fn of(names: &[String]) -> Result<Self> {
+        let mut kinds = Self::default();
+        for name in names {
+            if let Some(kind) = OF_PROPOSALS.into_iter().find(|kind| kind == name) {
+                kinds.proposals.push(kind);
+            } else if let Ok(kind) = name.parse() {
+                kinds.changes.push(kind);
+            } else {
+                let all = ChangeKind::ALL.iter().map(|kind| kind.as_str());
+                let name = unknown(name, all.chain(OF_PROPOSALS));
+                return Err(Error::invalid(format!("unknown kind of change {name}")));
+            }
+        }
+        Ok(kinds)
+    }
+
+    /// Returns whether the kind is named or, if none is, whether it is among `defaults`.
+    pub(crate) fn includes(&self, kind: ChangeKind, defaults: &[ChangeKind]) -> bool {
+        match self.changes.is_empty() && self.proposals.is_empty() {
+            true => defaults.contains(&kind),
+            false => self.changes.contains(&kind),
+        }
+    }
 }
 
 pub(crate) fn of_change(record: &Record, change: &Change) -> Value {
@@ -56,14 +82,19 @@ pub(crate) fn cloud_event(
     if record.operation.as_deref() == Some(nexus_fs::Record::CONFLICT) {
         data["conflict"] = json!(true);
     }
+    envelope(zone, record, change.sequence, &data)
+}
+
+/// Wraps the data of an event, which has a kind, a path and a time, as a CloudEvent.
+pub(crate) fn envelope(zone: &str, record: &Record, sequence: u32, data: &Value) -> Value {
     json!({
         "specversion": "1.0",
-        "id": format!("{}-{}", record.revision.0, change.sequence),
+        "id": format!("{}-{sequence}", record.revision.0),
         "source": format!("/zone:{zone}"),
-        "type": format!("nexus.{}", change.kind.as_str()),
-        "subject": change.path,
+        "type": format!("nexus.{}", data["kind"].as_str().unwrap_or_default()),
+        "subject": data["path"],
         "time": data["time"],
-        "sequence": format!("{:020}-{:010}", record.revision.0, change.sequence),
+        "sequence": format!("{:020}-{sequence:010}", record.revision.0),
         "datacontenttype": "application/json",
         "data": data,
     })

@@ -31,6 +31,7 @@ mod exporters;
 mod hooks;
 mod mounts;
 mod position;
+mod proposals;
 mod relay;
 mod sandbox_forks;
 mod sealing;

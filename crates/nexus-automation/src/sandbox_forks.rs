@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use nexus_api::proposal_paths;
 use nexus_api::run_forks::sandbox_of;
 use parking_lot::Mutex;
 
@@ -10,9 +11,10 @@ use parking_lot::Mutex;
 /// exist at once.
 const REFUSALS_MAX: usize = 256;
 
-/// Returns the root of the sandbox fork that contains `path`, which may be `path` itself.
+/// Returns the root of the sandbox fork or the proposal that contains `path`, which may be `path` itself.
 pub(crate) fn fork_of(path: &str) -> Option<&str> {
-    sandbox_of(path).map(|(fork, _)| fork)
+    let fork = proposal_paths::split(path).or_else(|| sandbox_of(path));
+    fork.map(|(fork, _)| fork)
 }
 
 /// The first hook rejection in each of the most recent forks that had one. A shell does not report

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use nexus_fs::{ChangeKind, Feed, FeedPosition, FeedQuery, FeedStart, Record, Session};
 use nexus_kernel::{Error, Outcome, Result, Revision};
 use nexus_service_api::helpers::Backoff;
+use nexus_service_api::reviews::ProposedPath;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,8 +19,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{Owner, ZoneContext};
+use crate::event::Kinds;
 use crate::mounts::{self, Mark, Marked, MountFeeds, Reading, Scope, Subscriber};
 use crate::position::{Position, open_feed};
+use crate::proposals::Interest;
 use crate::sites::{digest_of, without_login};
 use crate::tree::Author;
 use crate::workflows::causes_of;
@@ -76,7 +79,7 @@ impl SubscriptionSpec {
     fn query(&self, after: FeedPosition) -> Result<FeedQuery> {
         Ok(FeedQuery {
             patterns: self.paths.clone(),
-            kinds: event::kinds(&self.kinds)?,
+            kinds: Kinds::of(&self.kinds)?.changes,
             actor: self.actor.clone(),
             start: FeedStart::After(after),
             durable: true,
@@ -111,10 +114,10 @@ impl SubscriptionSpec {
     }
 }
 
-/// The filters of a subscription, for the changes in mounted zones.
+/// The filters of a subscription, for the events that its feed does not filter.
 struct Selection {
     scope: Scope,
-    kinds: Vec<ChangeKind>,
+    kinds: Kinds,
     actor: Option<String>,
 }
 
@@ -127,7 +130,7 @@ impl Subscriber for Selection {
         let causes = causes::of_mounted(reading, record).await?;
         let causes = causes::seen_by(reading.context(), &reading.files, causes).await;
         for change in &record.changes {
-            let is_wanted = self.kinds.is_empty() || self.kinds.contains(&change.kind);
+            let is_wanted = self.kinds.includes(change.kind, ChangeKind::ALL);
             if !is_wanted || !self.scope.selects(change) || reading.has_passed(record, change) {
                 continue;
             }
@@ -155,6 +158,7 @@ pub(crate) struct Events {
     /// A `Session` with the permissions of the subscription's owner.
     files: Session,
     feed: Feed,
+    selection: Arc<Selection>,
     pub mounted: MountFeeds,
     /// The events that have been read but not sent, each with the feed position that follows it. A
     /// position without an event only has to be stored.
@@ -176,14 +180,18 @@ impl Events {
         let scope = Scope::of(&of.paths)?.crossing_only(of.borders.clone());
         let selection = Arc::new(Selection {
             scope: scope.clone(),
-            kinds: event::kinds(&of.kinds)?,
+            kinds: Kinds::of(&of.kinds)?,
             actor: of.actor.clone(),
         });
         Ok(Self {
-            mounted: MountFeeds::open(context, (&of.id, &of.owner), scope, selection),
+            mounted: MountFeeds::open(context, (&of.id, &of.owner), scope, selection.clone()),
             context: Arc::clone(context),
             files,
-            feed,
+            feed: match selection.kinds.proposals.is_empty() {
+                true => feed,
+                false => feed.with_reviews(),
+            },
+            selection,
             unsent: VecDeque::new(),
         })
     }
@@ -217,9 +225,16 @@ impl Events {
             if event::is_split(record) {
                 continue;
             }
+            if !record.service_rows.is_empty() {
+                self.queue_review(record).await?;
+                continue;
+            }
             let causes = causes_of(&self.context.zone.journal(), &Author::of(record)).await?;
             let causes = causes::seen_by(&self.context, &self.files, causes).await;
             for change in &record.changes {
+                if !self.selection.kinds.includes(change.kind, ChangeKind::ALL) {
+                    continue;
+                }
                 let after = FeedPosition::within(record.revision, change.sequence);
                 self.unsent.push_back((
                     After::Own(after.into()),
@@ -232,7 +247,23 @@ impl Events {
                 ));
             }
         }
-        Ok(None)
+        Ok(self.unsent.is_empty().then(|| self.feed.position().into()))
+    }
+
+    async fn queue_review(&mut self, record: &Record) -> Result<()> {
+        let scope = &self.selection.scope;
+        let selects = |it: &ProposedPath| scope.selects_proposed(it);
+        let interest = Interest {
+            kinds: &self.selection.kinds,
+            actor: self.selection.actor.as_deref(),
+            selects: &selects,
+        };
+        if let Some(data) = interest.event(&self.context, &self.files, record).await? {
+            let event = event::envelope(&self.context.name, record, 0, &data);
+            let after = After::Own(Position::after(record.revision.0));
+            self.unsent.push_back((after, Some(event)));
+        }
+        Ok(())
     }
 }
 

@@ -25,6 +25,8 @@ pub(crate) enum Question {
     /// Whether the path itself keeps out some who may access its parent.
     Restricts,
     IsBeingWritten,
+    /// The [`Fingerprint`](nexus_fs::Fingerprint) of a file or a tree.
+    Fingerprint,
     /// The text and the etag of a definition.
     Text,
     /// The relative paths of the workflow files in a directory.

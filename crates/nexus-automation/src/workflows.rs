@@ -21,6 +21,7 @@ use crate::tree::{Question, parsed};
 
 mod actions;
 mod approvals;
+mod approved;
 mod arrivals;
 mod bodies;
 mod borders;

@@ -171,8 +171,6 @@ pub(crate) fn short<'de, D: Deserializer<'de>, T: Deserialize<'de> + From<Vec<St
 }
 
 /// Deserialises a single kind of change or a list of kinds.
-pub(crate) fn kinds<'de, D: Deserializer<'de>>(
-    from: D,
-) -> Result<Vec<nexus_fs::ChangeKind>, D::Error> {
-    crate::event::kinds(&texts(from)?).map_err(|why| D::Error::custom(why.message()))
+pub(crate) fn kinds<'de, D: Deserializer<'de>>(from: D) -> Result<crate::event::Kinds, D::Error> {
+    crate::event::Kinds::of(&texts(from)?).map_err(|why| D::Error::custom(why.message()))
 }

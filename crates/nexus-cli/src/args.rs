@@ -8,9 +8,9 @@ use crate::commands::{
     agents, archive, audit, cluster, completions, conflicts, console, context, copy, credentials,
     cursors, delegate, deleted, diff, edit, grep, history, hooks, keys, lineage, links, list, lock,
     log, maintenance, mcp, memories, metadata, models, mount, mount_store, names, passages,
-    playbooks, profile, quotas, read, records, refusals, relations, restore, retention, runs,
-    search, sessions, sharing, skills, snapshot, sql, subscriptions, trajectories, undo, uploads,
-    users, watch, workflow, workspace, write, zone,
+    playbooks, profile, proposals, quotas, read, records, refusals, relations, restore, retention,
+    runs, search, sessions, sharing, skills, snapshot, sql, subscriptions, trajectories, undo,
+    uploads, users, watch, workflow, workspace, write, zone,
 };
 use crate::connection::Connection;
 
@@ -144,11 +144,16 @@ commands! {
     History(history::History),
     /// Compare two versions of a file, or a directory at two points in time
     Diff(diff::Diff),
+    /// Show who wrote each line of a file, and in which session
+    Blame(crate::commands::blame::Blame),
     /// Show the sources of a file and the files that were derived from it
     Lineage(lineage::Lineage),
     /// List and resolve the conflicts between the sites of eventual zones
     #[command(alias = "conflict")]
     Conflicts(conflicts::Conflicts),
+    /// Review the changes that agents have proposed, and accept or reject them
+    #[command(alias = "proposal")]
+    Proposals(proposals::Proposals),
     /// Make an earlier version of a file the current version
     Rollback(history::Rollback),
     /// Revert one operation, a range of operations or a whole session
@@ -206,6 +211,8 @@ commands! {
     Workspace(workspace::WorkspaceCommand),
     /// Create a copy of a directory that can be changed and merged back
     Fork(workspace::Fork),
+    /// Bring the latest changes of its source into a fork
+    Update(workspace::Update),
     /// Merge the changes of a fork back into its source
     Merge(workspace::Merge),
     /// Write a directory to an archive file

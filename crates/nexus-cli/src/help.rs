@@ -44,7 +44,7 @@ const TOPICS: [Topic; 8] = [
         name: "versioning",
         heading: "History and undo",
         everyday: "log history sessions diff undo snapshots",
-        others: "versions rollback restore deleted lineage fork merge conflicts workspaces retention",
+        others: "blame versions rollback restore deleted lineage fork update merge proposals conflicts workspaces retention",
     },
     Topic {
         name: "sharing",

@@ -29,6 +29,7 @@ mod password;
 mod patterns;
 mod points;
 mod profile;
+mod readable_diff;
 mod replication;
 mod report;
 mod run;

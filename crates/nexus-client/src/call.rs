@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::connection::Client;
 use crate::error::{check_decoded, from_status, from_status_of_change};
+use crate::older_nodes::Probe;
 
 impl Client {
     /// Sends a request and returns its response. Most other methods of the client build a request
@@ -20,12 +21,17 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Returns the errors of the operation.
+    /// Returns the errors of the operation, and `Unsupported` if the node is so old that it would
+    /// ignore a precondition or a selection in the request.
     pub async fn call<O>(&self, ask: O) -> Result<O::Answer>
     where
         O: Operation + Wire,
         O::Answer: Wire,
     {
+        let probe = Probe::of(&ask);
+        if let Some(probe) = probe {
+            self.check_knows(probe).await?;
+        }
         decoded(
             self.exchange(&O::ROW, O::POLICY.retry, ask.encode())
                 .await?,
@@ -67,7 +73,7 @@ impl Client {
         self.retrying(retry, || true, begin).await
     }
 
-    fn exchange<'a>(
+    pub(crate) fn exchange<'a>(
         &'a self,
         row: &'a Row,
         retry: Retry,

@@ -51,6 +51,7 @@ mod import;
 mod inodes;
 mod locks;
 mod numbering;
+mod older_nodes;
 mod options;
 mod paging;
 mod reads;
@@ -86,9 +87,9 @@ pub use nexus_api::{
     GrepMatch, Identity, Key, Lease, LineageDirection, LineageEntry, LineageFile, LineagePage,
     LineageSource, LockMode, LockState, LockWaiter, LogPage, MergeChange, MergeConflict,
     MergeOptions, MergeReport, MergeStrategy, MergedWrite, MkdirOptions, MoveOptions, NewKey,
-    NewSnapshot, NewWorkspace, OnConflict, Precondition, PrincipalKind, Rate, Record, Replace,
-    RestoreOptions, RetentionLimits, RetentionPolicy, Rights, Snapshot, SpecialFile, Stat, Task,
-    TaskState, Thinning, TreeChange, TreeChangeKind, TreeDiffPage, UndoConflict, UndoEffect,
+    NewSnapshot, NewWorkspace, OnConflict, Precondition, PrincipalKind, Rate, ReadableDiff, Record,
+    Replace, RestoreOptions, RetentionLimits, RetentionPolicy, Rights, Snapshot, SpecialFile, Stat,
+    Task, TaskState, Thinning, TreeChange, TreeChangeKind, TreeDiffPage, UndoConflict, UndoEffect,
     UndoKind, UndoLines, UndoMerged, UndoReport, UnfinishedUpload, Usage, VerifyProgress, Version,
     VersionAt, Workspace, WriteOptions,
 };

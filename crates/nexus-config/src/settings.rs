@@ -139,8 +139,8 @@ settings! {
     /// CREATEROLE, because each zone gets its own schema and role.
     RECORD_ZONES: "record_zones" = "root";
     /// The access rules for new personal directories of memories and trajectories. With private,
-    /// they are private to their owner and only administrators can change /skills/system. With
-    /// open, all of these are ordinary directories.
+    /// they are private to their owner, only administrators can change /skills/system, and agents
+    /// cannot write to /skills/shared. With open, all of these are ordinary directories.
     PERSONAL_DIRECTORIES: "personal_directories" = "private";
     /// The largest size of the search index of a zone that has no folder on disk. A sixteenth of it
     /// caches parts of the indexes on disk. A value of 0 disables search, memories and skills.

@@ -21,12 +21,12 @@ test("a person connects an account, and a redirect that began elsewhere is refus
 
 test("the administrator of another zone connects, attaches and revokes", async () => {
   const page = await openConsole(node, { key: node.cli("zone create lab") });
-  await page.use("Connected accounts");
+  await page.menu("Connected accounts");
   await page.use("Connect Google Drive");
   await page.use("Attach a folder");
   await page.submit("Attach", { Folder: "root" });
   await page.see("Plan.md");
-  await page.use("Connected accounts");
+  await page.menu("Connected accounts");
   await page.use("Revoke");
   await page.submit("Revoke");
   await page.see("No connected accounts");

@@ -6,7 +6,7 @@ import { test } from "./support/test.js";
 test("any member shows the activity, the members and the leaders", async () => {
   const page = await openPage(process.env.LINK);
   await page.see("admin changed 1 file");
-  await page.use("Cluster");
+  await page.menu("Cluster");
   await page.see("leads the root zone");
   await page.see(/^lab$/);
   await assertAccessible(page);

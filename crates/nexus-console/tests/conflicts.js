@@ -5,7 +5,7 @@ import { test } from "./support/test.js";
 
 test("conflicts in a mounted zone are compared, dismissed and restored", async () => {
   const page = await openPage(process.env.LINK);
-  await page.use("Conflicts");
+  await page.menu("Inbox");
   await page.see("at site b", page.row("/team/dismissed"));
   await assertAccessible(page);
   await page.use("Compare", page.row("/team/dismissed"));
@@ -16,5 +16,5 @@ test("conflicts in a mounted zone are compared, dismissed and restored", async (
   await page.seeNo("/team/dismissed");
   await page.use("Restore…", page.row("/team/restored"));
   await page.submit("Restore");
-  await page.see("There are no conflicts");
+  await page.see("Nothing is waiting for you");
 });

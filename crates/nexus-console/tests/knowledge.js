@@ -19,7 +19,7 @@ test("a hit shows its passage and leads to the file", async () => {
 test("an agent's memory is corrected, approved and forgotten", async () => {
   const coder = await node.newKey("agent", "coder");
   const recalled = async () => (await coder.post("memories/recall", { wait_ms: 30_000 })).memories.map((it) => it.text);
-  await page.use("Memory");
+  await page.menu("Memory");
   await coder.post("memories", { text: "Deploy on Fridays.", pending: true });
   await page.use("Correct");
   await page.submit("Save", { Text: "Never deploy on Fridays." });

@@ -29,13 +29,13 @@ test("a workflow shows its signing secret, and its steps are approved and reject
     "/.nexus/workflows/pay.yaml": `on: {manual: true, webhook: {signed: true}}
 steps: [approval: {message: Order it}, approval: {message: Pay it}]`,
   });
-  await page.use("Workflows");
+  await page.menu("Workflows");
   await page.use("Enable");
   await page.submit("Enable");
   await page.see("Signing secret");
   await page.keyboard.press("Escape");
   const { id } = await node.post("workflows/runs", { workflow: "pay" });
-  await page.use("Approvals");
+  await page.menu("Inbox");
   await page.use("Approve");
   await page.submit("Approve");
   await page.see("Pay it");
@@ -49,11 +49,11 @@ steps: [approval: {message: Order it}, approval: {message: Pay it}]`,
 });
 
 test("a job runs, and a backup is made and checked", async () => {
-  await page.use("Jobs");
+  await page.menu("Jobs");
   await page.use("Start a job");
   await page.submit("Start");
   await page.see("succeeded", page.row("verify"));
-  await page.use("Backups");
+  await page.menu("Backups");
   await page.use("Back up now");
   await page.submit("Back up", { Bucket: process.env.BUCKET });
   await page.use("Check");
@@ -65,7 +65,7 @@ test("a failed task shows its error, and is retried and cancelled", async () => 
   const { id } = await node.post("tasks", { queue: "/a", payload: "translate" });
   const { task } = await node.post("tasks/next", { queue: "/a" });
   await node.post("tasks/fail", { queue: "/a", id, token: task.token, error: "no dictionary", permanent: true });
-  await page.use("Tasks");
+  await page.menu("Tasks");
   await page.use("/a");
   await page.see("no dictionary", page.row("translate"));
   await page.use("Retry");
@@ -75,7 +75,7 @@ test("a failed task shows its error, and is retried and cancelled", async () => 
 });
 
 test("a new zone is mounted and drawn, and work in it is reviewed and undone through the mount", async () => {
-  await page.use("Zones");
+  await page.menu("Zones");
   await page.use("Create a zone");
   await page.submit("Create zone", { Name: "lab", "Mount it at (optional)": "/lab" });
   const lab = node.withKey(await page.dialog.locator("pre").innerText());
@@ -98,10 +98,10 @@ test("a new zone is mounted and drawn, and work in it is reviewed and undone thr
 });
 
 test("a user who is added to a zone signs in with a password, and signs out", async () => {
-  await page.use("Zones");
+  await page.menu("Zones");
   await page.use("lab");
   await page.see("Zone lab");
-  await page.use("Users and groups");
+  await page.menu("Users and groups");
   await page.use("Add a user");
   await page.submit("Add", { Name: "ada" });
   await page.submit("Set password", { "New password": "correct horse battery" });

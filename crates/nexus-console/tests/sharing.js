@@ -37,7 +37,7 @@ test("a public link works until it is revoked", async () => {
 });
 
 test("the configuration for an agent reaches its folder and no other", async () => {
-  await page.use("Agents");
+  await page.menu("Agents");
   await page.use("Connect an agent");
   await page.submit("Create key", { Name: "cook", Folder: "/open" });
   const { url, headers } = JSON.parse(await snippet("Cursor and other MCP clients")).mcpServers.nexus;
@@ -45,6 +45,24 @@ test("the configuration for an agent reaches its folder and no other", async () 
   assert.equal(url, `${node.url}/mcp`);
   assert.equal(await cook.read("/open/menu.txt"), "soup");
   await assert.rejects(cook.write({ "/elsewhere": "" }));
+});
+
+test("a viewer and a read-only key are offered no change", async () => {
+  const page = await openConsole(node, { key: ada.key });
+  await page.visit("files/open/menu.txt");
+  await page.getByRole("link", { name: "Edit" }).waitFor();
+  const reader = await openConsole(node, { key: (await node.newKey("user", "eve", "read-only")).key });
+  for (const [viewer, path, text] of [
+    [page, "hr/walrus.txt", "earns well"],
+    [reader, "open/menu.txt", "soup"],
+  ]) {
+    await viewer.visit(`files/${path}`);
+    await viewer.see(text);
+    await viewer.getByRole("link", { name: "Edit" }).waitFor({ state: "detached" });
+    assert.deepEqual(await viewer.locator(".page-head > .row > *").allInnerTexts(), ["Download", "Sharing"]);
+  }
+  assert.doesNotMatch(await reader.getByRole("navigation", { name: "Pages" }).textContent(), /Inbox|Keys|Operations/);
+  await Promise.all([page.close(), reader.close()]);
 });
 
 test("after a revocation, an open page says so, and no view shows what is hidden", async () => {

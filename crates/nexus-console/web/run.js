@@ -29,10 +29,11 @@ async function signIn() {
 
 /** @param {Change} change */
 async function load({ path }) {
-  const { binary, old_mode, new_mode, ...lines } = await requestJson("GET", `/run/diff${encodeQuery({ path })}`);
-  const mode = old_mode && new_mode && old_mode !== new_mode && `The mode changed from ${old_mode} to ${new_mode}. `;
-  const note = `${mode || ""}${binary ? "This file is not UTF-8 text, or is too large to compare by lines." : ""}`;
-  return { ...lines, note: note || (!lines.diff && "No line has changed.") };
+  const details = await requestJson("GET", `/run/diff${encodeQuery({ path })}`);
+  const { binary, old_mode, new_mode, notes = [], ...lines } = details;
+  if (old_mode && new_mode && old_mode !== new_mode) notes.push(`The mode changed from ${old_mode} to ${new_mode}.`);
+  if (binary && !details.notes) notes.push("This file is not text, or is too large to compare by lines.");
+  return { ...lines, notes, note: !notes.length && !lines.diff && "No line has changed." };
 }
 
 function RunPage() {

@@ -11,7 +11,7 @@
 use nexus_kernel::{Error, Result};
 
 mod decode;
-mod format;
+mod fingerprints;
 mod html;
 mod mail;
 mod markdown;
@@ -24,9 +24,11 @@ mod pdf;
 #[cfg(test)]
 mod tests;
 
-pub use format::{Format, HEAD_BYTES, Layout};
+pub use fingerprints::fingerprints;
 use markdown::omitted;
-pub use markdown::{omissions, one_line, without_omissions};
+pub use markdown::{one_line, without_omissions};
+pub use nexus_text::parser::omissions;
+pub use nexus_text::{Format, HEAD_BYTES, Layout};
 pub use ocr::{Tesseract, is_image};
 pub use outline::{Outline, PASSAGE_BYTES_MAX, Passage, front_matter, outline};
 
@@ -53,6 +55,28 @@ pub fn text(format: Format, bytes: &[u8]) -> Result<String> {
     };
     check_length(&text)?;
     Ok(text)
+}
+
+/// Extracts the text that a diff compares. Unlike [`text`], it has a line for each cell of a
+/// spreadsheet, all of a notebook, and the size and hash of each picture or other embedded file.
+///
+/// # Errors
+///
+/// The same as [`text`].
+pub fn comparable_text(format: Format, bytes: &[u8]) -> Result<String> {
+    let text = match format {
+        Format::Notebook => notebook::comparable::text(&decode::text(bytes))?,
+        Format::Office => office::comparable::text(bytes)?,
+        _ => return text(format, bytes),
+    };
+    check_length(&text)?;
+    Ok(text)
+}
+
+/// Stands for binary data in a comparable text.
+fn fingerprint(bytes: &[u8]) -> String {
+    let hash = blake3::hash(bytes).to_hex();
+    format!("[{} bytes, BLAKE3 {}]", bytes.len(), &hash[..32])
 }
 
 fn check_length(text: &str) -> Result<()> {

@@ -3,11 +3,10 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use nexus_text::parser::{OMISSION, OMISSION_CHARS_MAX};
+
 use crate::TEXT_BYTES_MAX;
 
-const OMISSION: &str = "[not read: ";
-const OMISSIONS_MAX: usize = 10;
-const OMISSION_CHARS_MAX: usize = 200;
 /// Short rows are padded to at most this width, so that one wide row cannot multiply the text.
 const PADDED_COLUMNS_MAX: usize = 32;
 
@@ -17,20 +16,7 @@ pub(crate) fn omitted(what: &str) -> String {
     format!("{OMISSION}{what:.OMISSION_CHARS_MAX$}]")
 }
 
-/// Returns the first ten distinct things that an extracted text marks as `[not read: WHAT]`.
-#[must_use]
-pub fn omissions(text: &str) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    text.split(OMISSION)
-        .skip(1)
-        .filter_map(|rest| Some(rest.lines().next()?.split_once(']')?.0))
-        .filter(|what| what.chars().count() <= OMISSION_CHARS_MAX && seen.insert(*what))
-        .take(OMISSIONS_MAX)
-        .map(Into::into)
-        .collect()
-}
-
-/// Returns a text without those marks, whose words are not the document's.
+/// Returns a text without the marks of omissions, whose words are not the document's.
 #[must_use]
 pub fn without_omissions(text: &str) -> Cow<'_, str> {
     if !text.contains(OMISSION) {

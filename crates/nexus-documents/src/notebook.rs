@@ -6,6 +6,8 @@ use serde_json::Value;
 
 use crate::{broken, end_paragraph};
 
+pub(crate) mod comparable;
+
 pub(crate) fn text(json: &str) -> Result<String> {
     let notebook: Value = serde_json::from_str(json).map_err(|why| broken("notebook", why))?;
     let cells = notebook["cells"]

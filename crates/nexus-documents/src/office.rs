@@ -9,14 +9,15 @@ use std::panic::catch_unwind;
 use anydoc::{ConvertError, Format};
 use memchr::memmem::find;
 use nexus_kernel::{Error, Result};
+use nexus_text::{COMPOUND_FILE, RTF};
 use regex::{Captures, Regex};
 
 use self::package::Package;
 use self::render::Emphasis;
-use crate::format::{COMPOUND_FILE, RTF};
 use crate::markdown::Script;
 use crate::{broken, encrypted, omitted};
 
+pub(crate) mod comparable;
 mod graphics;
 mod legacy;
 mod open_document;

@@ -17,6 +17,7 @@ use hayro_interpret::hayro_syntax::{LoadPdfError, Pdf};
 use memchr::memmem::rfind;
 use nexus_kernel::{Error, Result};
 
+use crate::fingerprints::Fingerprints;
 use crate::ocr::{self, Tesseract, is_image};
 use crate::{PAGE_BREAK, broken, check_length, encrypted, end_paragraph, omitted};
 use content::{Content, text_string};
@@ -130,6 +131,35 @@ fn open(bytes: &[u8]) -> Result<Pdf> {
 /// Returns whether the last object lacks a trailer after it.
 fn is_truncated(bytes: &[u8]) -> bool {
     rfind(bytes, b"startxref").max(rfind(bytes, b"trailer")) < rfind(bytes, b" obj")
+}
+
+/// Hashes the pictures, attached files, annotations and actions.
+pub(crate) fn fingerprints(bytes: &[u8]) -> Result<Fingerprints> {
+    let (pdf, mut parts) = (open(bytes)?, Fingerprints::default());
+    let is = |dict: &Dict<'_>, key: &str, name: &str| {
+        dict.get::<Name<'_>>(key)
+            .is_some_and(|it| *it == *name.as_bytes())
+    };
+    for item in pdf.objects() {
+        match item {
+            object::Object::Stream(stream) if is(stream.dict(), "Subtype", "Image") => {
+                parts.of("pictures").update(&stream.raw_data());
+            }
+            object::Object::Stream(stream) if is(stream.dict(), "Type", "EmbeddedFile") => {
+                parts.of("attached files").update(&stream.raw_data());
+            }
+            object::Object::Dict(dict) if dict.contains_key("Rect") => {
+                parts
+                    .of("comments, links or form fields")
+                    .update(dict.data());
+            }
+            object::Object::Dict(dict) if dict.contains_key("JS") || dict.contains_key("URI") => {
+                parts.of("scripts or links").update(dict.data());
+            }
+            _ => {}
+        }
+    }
+    Ok(parts)
 }
 
 /// Names the parts of the document that belong to no page.

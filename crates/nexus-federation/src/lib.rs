@@ -9,6 +9,7 @@
 //! | `mounts` | Zones that appear in the trees of other zones |
 //! | `sites` | Consistency modes, and zones that have copies at several sites |
 //! | `transactions` | Batches and renames that are atomic across zones |
+//! | `proposals` | The private forks of keys that can only propose changes |
 //! | `departures` | Ending a person's access in all zones |
 //! | `transport` | Calls to other members and clusters, for all of these |
 //! | `incarnations`, `restoring` | Telling a node from its restored or copied twins |
@@ -20,6 +21,7 @@ mod incarnations;
 #[cfg(test)]
 mod model;
 mod mounts;
+mod proposals;
 mod records;
 mod restoring;
 mod serving;

@@ -53,6 +53,7 @@ pub(crate) mod reconciling;
 pub(crate) mod removal;
 pub(crate) mod replacing;
 pub(crate) mod retention;
+pub(crate) mod reviewing;
 pub(crate) mod root_space;
 pub(crate) mod router;
 pub(crate) mod rules;

@@ -69,6 +69,10 @@ impl Site {
         if request.path_within(TRASH_DIRECTORY).is_some() {
             return Box::pin(self.serve_trash(caller, request));
         }
+        let who = &caller.context.principal;
+        if let Some(id) = who.proposal().filter(|_| who.entered_proposal().is_none()) {
+            return Box::pin(self.serve_proposer(caller, id, request));
+        }
         self.serve_tree(caller, request)
     }
 
@@ -103,7 +107,7 @@ impl Site {
         mut request: AnyRequest,
     ) -> Answering<'a> {
         let narrowing = Narrowing::of(&request);
-        let erases = request.get::<ErasePath>().is_some();
+        let erased = request.get::<ErasePath>().map(|it| it.path.clone());
         let forgets = request.get::<Forget>().is_some();
         let changes_roles = request.get::<Restrict>().is_some()
             || request.get::<Share>().is_some()
@@ -115,7 +119,7 @@ impl Site {
             && caller.via.is_empty()
             && narrowing.is_none()
             && request.get::<Watch>().is_none()
-            && !erases
+            && erased.is_none()
             && !forgets
             && (request.get::<Undo>().is_none() || self.state.roots.all().is_empty())
             && !transactions::is_from_coordinator(&request)
@@ -149,6 +153,9 @@ impl Site {
                 answer.left_out.extend(missed);
             }
             if let Some(report) = answer.get_mut::<EraseReport>() {
+                if let Some(path) = &erased {
+                    Box::pin(self.erase_reviews(path, report)).await;
+                }
                 for (parent, _) in self.split_from().await.map_err(Error::outcome_unknown)? {
                     report.out_of_reach.push(format!(
                         "The history from before this zone was split off is in the zone {parent}; erase the path that the files had there."

@@ -18,6 +18,7 @@ use crate::incarnations::{Incarnation, SETTING};
 use crate::mounts::accounts::Accounts;
 use crate::mounts::rules::Inheritance;
 use crate::mounts::topology::Topology;
+use crate::proposals::Proposals;
 use crate::records::{
     Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord, Target,
 };
@@ -60,6 +61,7 @@ pub struct Federation {
     pub(crate) location: Register<Address>,
     pub(crate) inheritance: Inheritance,
     pub(crate) accounts: Accounts,
+    pub(crate) proposals: Proposals,
     pub(crate) sites: Sites,
     /// Encrypts the secrets of peers. Without it, they are stored as they are.
     vault: Option<Arc<Vault>>,
@@ -144,6 +146,7 @@ impl Federation {
             location: Register::open(settings).await?,
             inheritance,
             accounts: Accounts::open(settings).await?,
+            proposals: Proposals::open(settings).await?,
             sites: Sites::open(&parts.zone, settings).await?,
             vault: None,
             new_router,

@@ -183,6 +183,8 @@ pub use nexus_tree::quota::{Load, allowances};
 pub use nexus_tree::read_log::Rule as ReadAuditRule;
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
+#[doc(hidden)]
+pub use services::fingerprints::{Fingerprint, Fingerprints};
 pub use services::progress_records::{ProgressEdits, ProgressRecords};
 #[doc(hidden)]
 pub use services::progress_records::{ProgressEdits as JournalEdits, ProgressRecords as Journal};
@@ -190,8 +192,12 @@ pub use services::projection::{Barriers, NameChange, NameChanges, NamedFile};
 pub use services::service_rows::stored_service_rows;
 pub use session::Session;
 pub use steps::{BATCH_STEPS_MAX, FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
+#[doc(hidden)]
+pub use text::comparer::{Comparer, DiffSide, DocumentParser};
 pub use text::edit;
 pub use text::edit_file::{EditOptions, Edited};
+#[doc(hidden)]
+pub use text::encoding::encode_text;
 pub use text::file_diff::{BinaryDiff, DIFF_BYTES_MAX, DiffMode, FileDiff};
 pub use text::pattern::PathPattern;
 pub use text::search::{

@@ -1,5 +1,7 @@
 //! What a zone stores for its services, and what it tells them.
 
+pub(crate) mod approval;
+pub(crate) mod fingerprints;
 pub(crate) mod locator;
 pub(crate) mod privacy;
 pub(crate) mod progress_records;

@@ -11,6 +11,7 @@ use nexus_tree::journal::Note;
 use nexus_tree::receipts::Receipt;
 
 use crate::caller::{Caller, ReadKind};
+use crate::services::fingerprints::Fingerprints;
 use crate::shared::Shared;
 use crate::types::{At, Ino};
 use crate::view::View;
@@ -27,6 +28,7 @@ pub struct Session {
     pub(crate) zone: Arc<Shared>,
     pub(crate) receipt: Option<Arc<Receipt>>,
     pub(crate) note: Option<Arc<Note>>,
+    pub(crate) expected: Option<Arc<Fingerprints>>,
     /// What hooks and the record of reads are told about a read by path.
     pub(crate) reads_as: ReadKind,
 }
@@ -44,6 +46,7 @@ impl Session {
             zone: Arc::clone(zone),
             receipt: None,
             note: None,
+            expected: None,
             reads_as: ReadKind::Read,
         }
     }

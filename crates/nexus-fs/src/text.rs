@@ -1,5 +1,6 @@
 //! Searches, edits and compares the text of files.
 
+pub(crate) mod comparer;
 pub mod edit;
 pub(crate) mod edit_file;
 pub(crate) mod encoding;

@@ -55,6 +55,7 @@ conversions! {
     diff: FileDiff => api::FileDiff {
         old: diff.old.map(Into::into),
         new: diff.new.map(Into::into),
+        readable: None,
         ..diff.{text, differs, added, removed, binary}
     }
     change: TreeChange => api::TreeChange {
@@ -98,7 +99,7 @@ conversions! {
         mounts: Vec::new(),
         zone_path: "/".to_owned(),
         job: None,
-        ..report.{revisions, operations, conflicts, merged, kept, remaining, backups, actors}
+        ..report.{revisions, operations, conflicts, merged, kept, remaining, backups, actors, diffs}
     }
     snapshot: Snapshot => api::Snapshot {
         directory: snapshot.directory.0,

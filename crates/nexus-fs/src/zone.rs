@@ -361,6 +361,7 @@ async fn open_shared(
         deleting: Arc::default(),
         erasing: Arc::default(),
         budget: OnceLock::new(),
+        document_parser: OnceLock::new(),
         housekeeping: OnceLock::new(),
         held_trees: HeldTrees::default(),
         uploads: UploadsInMemory::default(),

@@ -176,6 +176,12 @@ pub trait Volume: Send + Sync + 'static {
         0
     }
 
+    /// Returns the directory that the mount shows as its root.
+    #[doc(hidden)]
+    fn top(&self) -> Ino {
+        Ino::ROOT
+    }
+
     /// Returns the way to the conflicts in this zone and in those that are mounted in it.
     #[doc(hidden)]
     fn conflicts(&self) -> Option<Arc<dyn Conflicts>> {

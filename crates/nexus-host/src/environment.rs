@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_app::{NewRouter, Services, SystemFiles};
-use nexus_fs::ZoneConfig;
+use nexus_fs::{DocumentParser, ZoneConfig};
 use nexus_platform::process::place_of;
 use nexus_resources::Tenant;
 use nexus_resources::memory::Budget;
@@ -43,6 +43,8 @@ pub struct Environment {
     pub rate: Option<Rate>,
     /// Whether new personal directories are private.
     pub private_directories: bool,
+    /// Parses documents for diffs, even if search is disabled.
+    pub document_parser: Arc<dyn DocumentParser>,
     /// The dependencies of search, or `None` if search is disabled.
     pub knowledge: Option<nexus_knowledge::Dependencies>,
     /// Whether the root zone is indexed before its first search.

@@ -336,6 +336,7 @@ async fn configure(
     if let Some(budget) = &environment.budget {
         zone.set_budget(budget);
     }
+    zone.set_document_parser(Arc::clone(&environment.document_parser));
     zone.expire_uploads_after(environment.uploads_expire_after);
     if environment.compresses && is_writable {
         zone.compress_contents();

@@ -287,9 +287,10 @@ async fn change_all(
     call.check_entries(request.memory_ids.len())?;
     let (mut done, mut failed) = (Vec::new(), Vec::new());
     for id in request.memory_ids {
-        match change(call, &id, state).await? {
-            true => done.push(id),
-            false => failed.push(id),
+        match change(call, &id, state).await {
+            Ok(true) => done.push(id),
+            Err(error) if error.kind() != Kind::Conflict => return Err(error.into()),
+            _ => failed.push(id),
         }
     }
     Reply::of(

@@ -40,9 +40,9 @@ mod trajectories;
 #[doc(hidden)]
 pub use context::MountedTree;
 pub use lazy_embedder::LazyEmbedder;
+pub use nexus_text::parser::PARSE_COMMAND;
 pub use parser::{
-    PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_BYTES_VARIABLE, PARSER_TIME_MAX, parse_standard_input,
-    run_parser,
+    PARSER_BYTES_MAX, PARSER_BYTES_VARIABLE, PARSER_TIME_MAX, parse_standard_input, run_parser,
 };
 pub use reranking::LazyReranker;
 
@@ -94,6 +94,14 @@ impl Dependencies {
             vectors: Arc::new(VectorCache::new(memory_bytes / 32)),
             entropy,
         }
+    }
+
+    /// Returns the parser with which diffs compare documents by their text. A [`Knowledge`] service
+    /// gives it to its zone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn document_parser(&self) -> Arc<dyn nexus_fs::DocumentParser> {
+        Arc::<Parser>::clone(&self.parser)
     }
 }
 
@@ -156,6 +164,7 @@ impl Knowledge {
         storage: Storage,
     ) -> Self {
         let store = store.unwrap_or_else(|| Arc::new(MemoryStore::new(dependencies.memory_bytes)));
+        zone.set_document_parser(dependencies.document_parser());
         let texts = Texts::new(Arc::clone(&dependencies.parser), store);
         Self {
             index: Arc::new(Index::new(zone, dependencies, texts, storage)),

@@ -7,7 +7,7 @@
 use nexus_api::path::join;
 use nexus_api::{
     Memory, MemoryDirectories, MemoryDirectory, MemoryPeriod, MemoryScope, MemorySource,
-    RegisterMemories, UpdateMemory, personal,
+    MemoryState, RegisterMemories, UpdateMemory, personal,
 };
 use nexus_fs::{At, MkdirOptions, Session, Stat};
 use nexus_kernel::{Error, Result, Timestamp};
@@ -21,6 +21,7 @@ use crate::personal::agent_name;
 use crate::search::rounded;
 use crate::{Knowledge, Requester, check_fraction};
 
+mod approval;
 mod consolidate;
 mod filter;
 mod forget;
@@ -168,6 +169,20 @@ fn memory(
         forget_after: facts.forget_after(),
         score: None,
         mount: None,
+        etag: None,
+    })
+}
+
+fn memory_with_etag(
+    roots: &Roots,
+    path: &str,
+    note: &Note,
+    now: Timestamp,
+    stat: &Stat,
+) -> Result<Memory> {
+    Ok(Memory {
+        etag: stat.etag.map(|etag| etag.to_string()),
+        ..memory(roots, path, note, now, stat.modified)?
     })
 }
 
@@ -212,13 +227,7 @@ impl Knowledge {
     /// outside the memory directories or the front matter is invalid.
     pub async fn memory(&self, files: &Session, path: &str) -> Result<Memory> {
         let (note, stat) = read(files, path).await?;
-        memory(
-            &self.roots(files).await?,
-            path,
-            &note,
-            files.now(),
-            stat.modified,
-        )
+        memory_with_etag(&self.roots(files).await?, path, &note, files.now(), &stat)
     }
 
     /// Returns the path of the caller's memory with this scope and name, whether or not the memory
@@ -255,14 +264,25 @@ impl Knowledge {
     ///
     /// # Errors
     ///
-    /// The errors of [`memory`](Self::memory) and of writing a file.
+    /// `Conflict` if the memory no longer has the etag `if_match` or, in an approval without one, if
+    /// somebody else changed its text while it was pending. `PermissionDenied` if an agent approves
+    /// work from its own chain of delegation. Also the errors of [`memory`](Self::memory) and of
+    /// writing a file.
     pub async fn update_memory(&self, files: &Session, ask: UpdateMemory) -> Result<Memory> {
         check_fraction("importance", ask.importance)?;
         let roots = self.roots(files).await?;
         roots.check(&ask.path)?;
         let before = if_accessible(files.stat(&ask.path, At::Latest).await)?;
+        let approves = ask.state == Some(MemoryState::Active);
+        let reviewed = match approves || ask.if_match.is_some() {
+            true => Some(approval::reviewed_text(files, &ask).await?),
+            false => None,
+        };
         let change = |text: Option<&str>| {
             let mut note = living(text, files.now())?;
+            if reviewed.is_some() && reviewed.as_deref() != text {
+                return Err(approval::changed_since_review());
+            }
             note.keep_stated(before.as_ref().map_or(files.now(), |it| it.modified))?;
             let given = [
                 ("state", json!(ask.state)),
@@ -276,13 +296,8 @@ impl Knowledge {
             Ok(note.written())
         };
         let (text, stat) = files::rewrite(files, &ask.path, &change).await?;
-        memory(
-            &roots,
-            &ask.path,
-            &Note::parse(&text)?,
-            files.now(),
-            stat.modified,
-        )
+        let note = Note::parse(&text)?;
+        memory_with_etag(&roots, &ask.path, &note, files.now(), &stat)
     }
 
     /// Registers a directory as containing memories, and creates it if necessary. See

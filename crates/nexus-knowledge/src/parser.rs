@@ -9,29 +9,25 @@ use std::process::{ExitCode, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_documents::{Format, TEXT_BYTES_MAX, Tesseract};
+use nexus_fs::DocumentParser;
 use nexus_kernel::{Error, Result};
 use nexus_resources::{Capacity, FairSemaphore, memory};
+use nexus_text::parser::{FINGERPRINTS, PARSE_COMMAND, Parsed, REFUSED, TO_COMPARE};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 
-/// The first argument of the parser process. The second argument is the name of a format.
-pub const PARSE_COMMAND: &str = "parse-document";
 /// The memory limit that the parser process must set for itself.
 pub const PARSER_BYTES_MAX: u64 = 1 << 30;
 /// The environment variable in which a node with a small memory budget passes a lower limit.
 pub const PARSER_BYTES_VARIABLE: &str = "NEXUS_PARSER_BYTES";
 /// The time after which the parser process is killed.
 pub const PARSER_TIME_MAX: Duration = Duration::from_secs(60);
-/// The parser's exit status when its output is an error message rather than the document's text.
-const REFUSED: u8 = 3;
 /// In place of a format, asks the parser process whether tesseract runs in its confinement.
 const CHECK_OCR: &str = "check-ocr";
 const AT_ONCE: Capacity = Capacity::slots(2, 1);
-
-/// A document's text, or the reason why it cannot be extracted.
-pub(crate) type Parsed = Result<String, String>;
 
 /// Returns the memory limit of one parser process.
 fn bytes_max() -> u64 {
@@ -100,6 +96,10 @@ impl Parser {
     /// Parses a document. An outer error means that the parser failed, and is not a verdict on the
     /// document.
     pub(crate) async fn parse(&self, format: Format, bytes: Bytes) -> Result<Parsed> {
+        self.run(format, format.as_str(), bytes).await
+    }
+
+    async fn run(&self, format: Format, task: &str, bytes: Bytes) -> Result<Parsed> {
         let _turn = self.turns.acquire(1).await;
         let cannot_run = |cause: io::Error| {
             Error::unsupported(
@@ -109,7 +109,7 @@ impl Parser {
             .with("cause", cause)
         };
         let tesseract = (format == Format::Pdf).then(|| self.tesseract()).flatten();
-        let mut child = Command::from(self.command(format.as_str(), tesseract))
+        let mut child = Command::from(self.command(task, tesseract))
             .kill_on_drop(true)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -147,6 +147,15 @@ impl Parser {
             .with("bytes_max", bytes_max())
             .with("parser", status)),
         }
+    }
+}
+
+#[async_trait]
+impl DocumentParser for Parser {
+    async fn comparable_text(&self, format: Format, content: Bytes) -> Parsed {
+        let task = format!("{TO_COMPARE}{}", format.as_str());
+        let parsed = self.run(format, &task, content).await;
+        parsed.unwrap_or_else(|failure| Err(crate::why(&failure)))
     }
 }
 
@@ -190,16 +199,25 @@ pub fn parse_standard_input(format: &str) -> ExitCode {
 }
 
 fn parse_with(format: &str, tesseract: Option<&Tesseract>) -> ExitCode {
+    let compared = format.strip_prefix(TO_COMPARE);
     let mut bytes = Vec::new();
-    let Some(format) =
-        Format::called(format).filter(|_| std::io::stdin().read_to_end(&mut bytes).is_ok())
+    let Some(format) = Format::called(compared.unwrap_or(format))
+        .filter(|_| std::io::stdin().read_to_end(&mut bytes).is_ok())
     else {
         return ExitCode::FAILURE;
     };
     let text = match tesseract {
         Some(tesseract) => tesseract.text(&bytes),
+        None if compared.is_some() => nexus_documents::comparable_text(format, &bytes),
         None => nexus_documents::text(format, &bytes),
     };
+    let text = text.and_then(|mut text| {
+        if compared.is_some() {
+            text.push(FINGERPRINTS);
+            text += &nexus_documents::fingerprints(format, &bytes)?;
+        }
+        Ok(text)
+    });
     let (said, code) = match text {
         Ok(text) => (text, 0),
         Err(refusal) => (crate::why(&refusal), REFUSED),

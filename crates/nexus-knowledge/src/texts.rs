@@ -10,9 +10,10 @@ use nexus_documents::{Format, HEAD_BYTES, TEXT_BYTES_MAX};
 use nexus_fs::{At, Etag, FileBytes, Session, Stat};
 use nexus_kernel::{Error, Result};
 use nexus_store_api::DerivedStore;
+use nexus_text::parser::Parsed;
 use tokio::sync::RwLock;
 
-use crate::parser::{Parsed, Parser};
+use crate::parser::Parser;
 use crate::run_blocking;
 
 /// The size of the first read of a file. It covers most files entirely, and fetches little of a

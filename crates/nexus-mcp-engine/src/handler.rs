@@ -8,11 +8,12 @@ use http::request::Parts;
 use nexus_dispatch::{Dispatcher, ZoneClient};
 use nexus_service_api::Context;
 use rmcp::model::{
-    CallToolRequestParams, CallToolResponse, GetPromptRequestParams, GetPromptResponse,
-    GetSkillRequestParams, GetSkillResult, Implementation, ListPromptsRequestMethod,
-    ListPromptsResult, ListResourceTemplatesResult, ListSkillsResult, ListToolsResult,
-    PaginatedRequestParams, ReadResourceRequestParams, ReadResourceResponse, ServerCapabilities,
-    ServerConfig, SubscribeRequestParams, SubscriptionFilter, Tool, UnsubscribeRequestParams,
+    CallToolRequestParams, CallToolResponse, ContentBlock, GetPromptRequestParams,
+    GetPromptResponse, GetSkillRequestParams, GetSkillResult, Implementation,
+    ListPromptsRequestMethod, ListPromptsResult, ListResourceTemplatesResult, ListSkillsResult,
+    ListToolsResult, PaginatedRequestParams, ReadResourceRequestParams, ReadResourceResponse,
+    ServerCapabilities, ServerConfig, SubscribeRequestParams, SubscriptionFilter, Tool,
+    UnsubscribeRequestParams,
 };
 use rmcp::service::{RequestContext, SubscriptionContext};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
@@ -24,9 +25,9 @@ use crate::operations::Operations;
 use crate::profile::Profile;
 use crate::read_history::ReadHistory;
 use crate::resources::protocol_error;
-use crate::tools::Call;
+use crate::tools::{self, Call, ToolDescriptor};
 use crate::watching::{self, WATCHED_MAX, Watched};
-use crate::{WorkflowTool, lookalike, prompts, resources, schema, skills, workflows};
+use crate::{WorkflowTool, lookalike, prompts, proposal, resources, schema, skills, workflows};
 
 /// The handler of one MCP connection or, with a stateless protocol version, of one request.
 pub struct Handler {
@@ -91,10 +92,23 @@ impl Handler {
         })
     }
 
+    fn may_change_files(&self, tool: &str) -> bool {
+        let hints = self.get_tool(tool).and_then(|tool| tool.annotations);
+        hints.is_some_and(|hints| hints.read_only_hint == Some(false))
+    }
+
     /// Returns a client that accesses the zone as the caller of this request.
     fn files(&self, request: &RequestContext<RoleServer>) -> Result<Files, ErrorData> {
         let (dispatcher, context) = (Arc::clone(&self.dispatcher), caller(request)?.1);
         Ok(Files(ZoneClient::new(dispatcher, context.clone())))
+    }
+}
+
+/// Returns the tools that a caller has in every profile.
+fn own_tools(context: &Context) -> &'static [ToolDescriptor] {
+    match context.principal.proposal() {
+        Some(_) => proposal::TOOLS,
+        None => &[],
     }
 }
 
@@ -134,6 +148,8 @@ impl ServerHandler for Handler {
     ) -> Result<ListToolsResult, ErrorData> {
         let (mut tools, offered) = (self.profile.tools(), self.workflows(&context).await?);
         tools.extend(offered.into_iter().map(workflows::described));
+        let own = own_tools(caller(&context)?.1);
+        tools.extend(own.iter().map(ToolDescriptor::described));
         for tool in &mut tools {
             schema::make_portable(Arc::make_mut(&mut tool.input_schema));
         }
@@ -153,7 +169,8 @@ impl ServerHandler for Handler {
         let (mut call, name) = (self.call(&context)?, &request.name);
         let notes = call.files.0.take_notes();
         let arguments = request.arguments.unwrap_or_default();
-        let work = if let Some(run) = self.profile.find(name) {
+        let own = own_tools(call.files.context());
+        let work = if let Some(run) = self.profile.find(name).or(tools::find(own, name)) {
             run(&call, arguments)
         } else {
             let mut offered = self.workflows(&context).await?.into_iter();
@@ -171,7 +188,12 @@ impl ServerHandler for Handler {
             operations.failed(call.files.context(), name, error);
         }
         let answer = match answer {
-            Ok(answer) => with_notes(answer, &notes),
+            Ok(mut answer) => {
+                if !own.is_empty() && self.may_change_files(name) {
+                    answer.content.push(ContentBlock::text(proposal::NOTE));
+                }
+                with_notes(answer, &notes)
+            }
             Err(error) => {
                 let paths = std::mem::take(&mut *call.paths.lock());
                 refusal(&lookalike::with_hint(&call.files, &paths, error).await)

@@ -32,6 +32,7 @@ mod operations;
 mod paths;
 mod profile;
 mod prompts;
+mod proposal;
 mod read_history;
 mod resources;
 mod rewrite;

@@ -52,7 +52,7 @@ pub(crate) async fn rewrite<T>(
         }
         let precondition = file.unchanged();
         let options = ask!(WriteOptions { precondition });
-        match call.files.write(path, file.encode(changed), options).await {
+        match call.files.write(path, file.encode(changed)?, options).await {
             Ok(written) => {
                 if call.seen.of(path) == file.etag {
                     call.seen.rebase(path, etag_after(&written));

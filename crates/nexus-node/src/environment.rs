@@ -46,6 +46,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
         rate: config.rate,
         private_directories: config.private_directories,
         new_router: drivers::new_router,
+        document_parser: knowledge.document_parser(),
         knowledge: (config.search.memory_bytes > 0).then_some(knowledge),
         indexes_at_start: config.search.at_start,
         automation,

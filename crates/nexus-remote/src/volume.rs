@@ -39,6 +39,8 @@ pub struct RemoteVolume {
     inodes: Inodes,
     /// The program whose changes the client sends.
     caller: Caller,
+    /// The root, or the top directory of the key's proposal.
+    top: Ino,
     shared: Arc<Shared>,
 }
 
@@ -436,6 +438,10 @@ impl Volume for RemoteVolume {
         self.shared.prefetching.invalidate_all();
         self.cache().clear();
         feed::changes_until(self.client.clone(), after, until)
+    }
+
+    fn top(&self) -> Ino {
+        self.top
     }
 
     fn numbering(&self) -> u64 {

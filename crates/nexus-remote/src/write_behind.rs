@@ -495,5 +495,6 @@ impl Volume for WriteBehindVolume {
     fn now(&self) -> Timestamp;
     fn is_own(&self, record: &Record) -> bool;
     fn shares_locks(&self) -> bool;
+    fn top(&self) -> Ino;
     fn conflicts(&self) -> Option<Arc<dyn Conflicts>>;
 }

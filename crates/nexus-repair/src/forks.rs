@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Result, Revision};
+use nexus_tree::forks::epochs::UpdateRecord;
 use nexus_tree::forks::{PartRecord, in_part, is_forked, part_of};
 use nexus_tree::keys;
 use nexus_tree::path::DEPTH_MAX;
@@ -48,6 +49,15 @@ impl Work<'_> {
         Ok(pair.map(|pair| (fork, in_part(pair.source, ino))))
     }
 
+    /// Returns the revision from which a fork inherits at `at`.
+    fn base_at(&self, fork: &PartRecord, at: Revision) -> Result<Revision> {
+        let updates = keys::fork_updates_until(fork.fork(), at);
+        Ok(Revision(match self.rows.last(&updates)? {
+            Some(row) => row.decode::<UpdateRecord>()?.base,
+            None => fork.base,
+        }))
+    }
+
     /// Returns a row's value at a revision: empty if it had none, and `None` if it never had one.
     fn value_at(&self, key: &[u8], at: Revision) -> Result<Option<Bytes>> {
         let live = match self.rows.get(key)? {
@@ -73,7 +83,7 @@ impl Work<'_> {
         let Some((fork, source)) = self.origin_of(ino)? else {
             return Ok(None);
         };
-        let record = self.inode_at(source, Revision(fork.base))?;
+        let record = self.inode_at(source, self.base_at(&fork, at)?)?;
         Ok(record.map(|mut record| {
             record.parent = inherited(&fork, record.parent).unwrap_or(0);
             if ino == fork.root() {
@@ -95,7 +105,7 @@ impl Work<'_> {
         let Some((fork, source)) = self.origin_of(parent)? else {
             return Ok(None);
         };
-        let child = self.child_at(source, name, Revision(fork.base))?;
+        let child = self.child_at(source, name, self.base_at(&fork, at)?)?;
         Ok(child.and_then(|ino| inherited(&fork, ino)))
     }
 
@@ -125,7 +135,7 @@ impl Work<'_> {
                     .put_if_absent(&keys::part(pair.part), &further, at)?;
             }
             for pin in [
-                keys::fork_pin(Revision(record.base), fork),
+                keys::fork_pin(self.base_at(&record, self.now)?, fork),
                 keys::pin(at, ""),
             ] {
                 if record.of == 0 && self.doubts(&pin) {

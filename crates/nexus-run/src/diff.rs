@@ -14,6 +14,9 @@ use crate::paths::{AnyPath, readable};
 use crate::stage::Change;
 
 mod binary;
+mod readable;
+
+pub use readable::Readable;
 
 /// The changes to one path.
 #[derive(Debug, Deserialize, Serialize)]
@@ -29,6 +32,9 @@ pub struct FileDiff {
     pub hunks: Option<String>,
     /// The numbers of added and removed lines, if there are hunks.
     pub lines: Option<(usize, usize)>,
+    /// What to show a person, for a document or a text that is not UTF-8.
+    #[serde(default)]
+    pub readable: Option<Readable>,
     /// The exact name for the patch.
     name: AnyPath,
     /// The body of a binary patch, if it was asked for and the file is not too large.
@@ -50,6 +56,17 @@ impl Side<'_> {
             Some((file, _)) if file.is_file() => self.0.text_of(path, file),
             _ => Ok(Some(String::new())),
         }
+    }
+
+    /// Returns the first bytes of a file. It is empty for anything else, or if it cannot be opened.
+    fn head(self, path: &Path, length: usize) -> io::Result<Vec<u8>> {
+        let mut head = Vec::new();
+        if let Some(state) = self.1.filter(|state| state.is_file())
+            && let Ok(Some(file)) = self.0.bytes_of(path, state)
+        {
+            file.take(length as u64).read_to_end(&mut head)?;
+        }
+        Ok(head)
     }
 
     /// Returns the content, or `None` if it is too large for a patch or no longer known.
@@ -87,8 +104,16 @@ pub(crate) fn texts(path: &Path, [old, new]: [Side<'_>; 2]) -> io::Result<Option
     let (Some(old), Some(new)) = (old.text(path)?, new.text(path)?) else {
         return Ok(None);
     };
-    let is_whole = old.is_empty() || new.is_empty();
-    Ok((is_whole || steps_to_compare(&old, &new, LINE_STEPS_MAX).is_some()).then_some([old, new]))
+    Ok(is_cheap(&old, &new).then_some([old, new]))
+}
+
+fn is_cheap(old: &str, new: &str) -> bool {
+    old.is_empty() || new.is_empty() || steps_to_compare(old, new, LINE_STEPS_MAX).is_some()
+}
+
+/// Formats a patch without the two header lines that name the files.
+fn hunks_of(patch: &diffy::Patch<'_, str>) -> String {
+    patch.to_string().split_inclusive('\n').skip(2).collect()
 }
 
 pub(crate) fn sides<'a>(contents: &'a Contents, change: &'a Change) -> [Side<'a>; 2] {
@@ -190,8 +215,8 @@ impl FileDiff {
             old_mode,
             new_mode,
             lines: patch.as_ref().map(count),
-            // Skip the two header lines that name the files.
-            hunks: patch.map(|patch| patch.to_string().split_inclusive('\n').skip(2).collect()),
+            hunks: patch.as_ref().map(hunks_of),
+            readable: Readable::between(path, [old, new], texts.is_some())?,
             name: AnyPath(name.to_owned()),
             binary,
         }])
@@ -224,6 +249,23 @@ impl FileDiff {
             self.quoted('a'),
             self.quoted('b')
         )
+    }
+
+    /// Returns the hunks that a person reads and their numbers of added and removed lines, or `None`
+    /// if there is no text to compare.
+    #[must_use]
+    pub fn shown(&self) -> Option<(&str, (usize, usize))> {
+        match &self.readable {
+            Some(readable) if readable.hunks.is_empty() => None,
+            Some(readable) => Some((readable.hunks.as_str(), readable.lines)),
+            None => self.hunks.as_deref().zip(self.lines),
+        }
+    }
+
+    /// Returns the sentences that must accompany what is [shown](Self::shown).
+    #[must_use]
+    pub fn notes(&self) -> &[String] {
+        self.readable.as_ref().map_or(&[], |it| it.notes.as_slice())
     }
 
     /// Returns the patch in git's format. A file whose content it cannot carry gets only a comment.

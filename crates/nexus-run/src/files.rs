@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use nexus_text::TEXT_BYTES_MAX;
+use nexus_text::{LineCodec, TEXT_BYTES_MAX, as_text, may_be_text};
 
 use crate::file_state::{Body, Content, FileState, Stamp};
 use crate::git;
@@ -32,8 +32,13 @@ impl Contents {
         Ok((Some(Stamp::of(&real.metadata()?)) == file.stamp()).then_some(real))
     }
 
-    /// Returns the content of a file if it is text that can be compared line by line.
+    /// Returns the content of a file if it is UTF-8 text that can be compared line by line.
     pub(crate) fn text_of(&self, path: &Path, file: &FileState) -> io::Result<Option<String>> {
+        Ok(self.mergeable(path, file)?.and_then(|it| as_text(&it)))
+    }
+
+    /// Returns the content of a file, unless it is too large to merge or starts as a binary file does.
+    pub(crate) fn mergeable(&self, path: &Path, file: &FileState) -> io::Result<Option<Vec<u8>>> {
         if !file.is_file() || self.size_of(file)? > TEXT_BYTES_MAX {
             return Ok(None);
         }
@@ -108,9 +113,10 @@ impl Contents {
                 .map(|index| self.copy(&index))
                 .transpose();
         }
-        self.text_of(path, file)
+        self.mergeable(path, file)
             .unwrap_or(None)
-            .map(|text| self.create_with(&text))
+            .filter(|bytes| LineCodec::default().decode(bytes).is_some())
+            .map(|bytes| self.create_with(bytes))
             .transpose()
     }
 
@@ -149,15 +155,14 @@ impl Contents {
     }
 }
 
-fn read_text(file: File) -> io::Result<Option<String>> {
+fn read_text(file: File) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = Vec::new();
-    // Most binary files have a NUL byte near the start.
     (&file).take(4096).read_to_end(&mut bytes)?;
-    if bytes.contains(&0) {
+    if !may_be_text(&bytes) {
         return Ok(None);
     }
     file.take(TEXT_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok(nexus_text::as_text(&bytes))
+    Ok(Some(bytes))
 }
 
 pub(crate) fn have_same_bytes<R: Read>(mut a: R, mut b: R) -> io::Result<bool> {

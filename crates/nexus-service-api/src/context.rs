@@ -104,6 +104,9 @@ pub struct Revocation {
     pub(crate) home: Option<Arc<(Placement, Home)>>,
     delegation: Option<Arc<crate::Delegation>>,
     is_from_other_site: bool,
+    pub(crate) proposal: Option<Arc<str>>,
+    pub(crate) entered_proposal: Option<Arc<str>>,
+    is_approving: bool,
 }
 
 impl Revocation {
@@ -199,6 +202,21 @@ impl Principal {
     #[must_use]
     pub const fn is_from_other_site(&self) -> bool {
         self.revocation.is_from_other_site
+    }
+
+    /// Marks the principal for one change, which installs work that it was found fit to approve.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn approving(mut self) -> Self {
+        self.revocation.is_approving = true;
+        self
+    }
+
+    /// Returns whether the principal is [approving](Self::approving).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_approving(&self) -> bool {
+        self.revocation.is_approving
     }
 
     /// Returns the terms of the visit, if the principal came from another zone through a mount.

@@ -53,6 +53,25 @@ pub trait KeyService: Send + Sync + 'static {
     /// `LimitExceeded` if there are too many keys.
     async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey>;
 
+    /// Creates a key that can read, and can propose changes for a person to accept.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` if the service has no such keys, and the errors of [`create`](Self::create).
+    async fn create_proposing(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
+        let _ = (who, new);
+        Err(Error::unsupported(
+            "this key service does not support keys that propose",
+        ))
+    }
+
+    /// Returns the ids of the proposing keys among the key of `who` and its
+    /// [delegations](Self::delegations). For an administrator, returns all.
+    fn proposing_keys(&self, who: &Principal) -> Vec<String> {
+        let _ = who;
+        Vec::new()
+    }
+
     /// Lists up to `limit` keys in id order, including revoked and expired keys, starting after the
     /// page that returned `cursor`.
     ///

@@ -36,7 +36,10 @@ mod outbound;
 mod places;
 mod plugins;
 mod prefixes;
+mod proposing;
 mod provider;
+#[doc(hidden)]
+pub mod reviews;
 mod rows;
 mod settings;
 pub mod wrong_json;

@@ -39,6 +39,11 @@ pub trait Places: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the zone may have the fork of a proposal, now or in its history.
+    fn has_proposals(&self) -> bool {
+        false
+    }
+
     /// Returns whether one of these inodes may be the top directory of a run fork. The test is fast
     /// and has no false negatives.
     fn may_be_run_forks(&self, inodes: &[u64]) -> bool {

@@ -1,6 +1,7 @@
 //! The authorizer that decides requests by an API key's rights and path prefixes.
 
 use async_trait::async_trait;
+use nexus_api::proposal_paths;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Action, Authorizer, Context, Principal, PrincipalKind, Rights, Target};
 
@@ -17,6 +18,7 @@ mod tests;
 ///   also allows changes.
 /// * The ancestors of the prefix may be stat-ed, so that listings lead to the prefix. Everything
 ///   else outside the prefix is refused.
+/// * A key that proposes changes nothing outside its proposal, whatever rights its principal is given.
 /// * Administration requires admin rights without a prefix, because it affects the whole zone.
 ///
 /// A prefix is a path, so a file that is moved out of it becomes inaccessible, and a file that is
@@ -52,6 +54,12 @@ impl KeyAuthorizer {
         if who.zone != self.zone {
             return Err(Refusal::Zone);
         }
+        if who
+            .proposal()
+            .is_some_and(|id| !may_propose(id, action, path))
+        {
+            return Err(Refusal::Proposes);
+        }
         if who.rights < needed(action) {
             return Err(Refusal::Rights);
         }
@@ -78,6 +86,11 @@ impl KeyAuthorizer {
             )
             .with("rights", who.rights.as_str())
             .with("needed", needed(action).as_str()),
+            Refusal::Proposes => Error::denied(
+                "this key can only propose changes to files, and this request cannot be part of \
+                 a proposal; ask a person to do it",
+            )
+            .with("rights", "propose"),
             Refusal::Confined => Error::denied(
                 "a key that is limited to a prefix cannot administer the zone; use an \
                  admin key without a prefix",
@@ -140,8 +153,20 @@ pub(crate) async fn administer(authorizer: &dyn Authorizer, who: &Context) -> Re
 enum Refusal {
     Zone,
     Rights,
+    Proposes,
     Confined,
     Prefix,
+}
+
+/// Returns whether an action leaves everything as it is but the contents of a proposal.
+fn may_propose(id: &str, action: Action, path: &str) -> bool {
+    let is_inside = proposal_paths::id_of(path) == Some(id);
+    match action {
+        Action::Stat | Action::Read => true,
+        Action::Write => is_inside,
+        Action::Create | Action::Delete => is_inside && proposal_paths::ordinary(path) != "/",
+        Action::Administer => false,
+    }
 }
 
 /// Returns the lowest rights that allow an action.

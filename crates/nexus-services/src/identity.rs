@@ -34,6 +34,7 @@ mod oauth;
 mod oauth_tokens;
 mod passwords;
 mod people;
+mod proposing;
 mod record;
 mod revocations;
 mod roster;
@@ -219,8 +220,20 @@ impl KeyService for Keys {
     async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
         self.permit(who).await?;
         let who = who.clone();
-        self.run_to_completion(|store| async move { store.create(&who, new).await })
+        self.run_to_completion(|store| async move { store.create(&who, new, false).await })
             .await
+    }
+
+    async fn create_proposing(&self, who: &Context, mut new: NewKey) -> Result<CreatedKey> {
+        self.permit(who).await?;
+        new.rights = proposing::stored_rights(new.rights)?;
+        let who = who.clone();
+        self.run_to_completion(|store| async move { store.create(&who, new, true).await })
+            .await
+    }
+
+    fn proposing_keys(&self, who: &Principal) -> Vec<String> {
+        self.store.proposing_keys(who)
     }
 
     async fn list(&self, who: &Context, limit: usize, cursor: Option<&str>) -> Result<KeyPage> {

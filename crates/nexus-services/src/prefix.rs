@@ -47,6 +47,7 @@ pub(crate) fn place_for(who: &Principal, path: &str) -> Place {
 pub(crate) fn shown(who: &Principal) -> Option<String> {
     let each: Vec<_> = who
         .prefixes()
+        .filter(|prefix| !nexus_api::proposal_paths::contains(prefix))
         .map(|prefix| prefix.escape_debug().to_string())
         .collect();
     (!each.is_empty()).then(|| each.join(", "))

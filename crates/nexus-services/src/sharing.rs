@@ -24,6 +24,7 @@ mod namespaces;
 mod new_readers;
 mod personal;
 mod placement;
+mod proposals;
 mod provisioned;
 mod relation_store;
 mod relations;

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
+use nexus_text::LineCodec;
 use prost::Message;
 
 use crate::records::Version;
@@ -56,11 +57,18 @@ impl Appends {
     }
 
     /// Adds to `text` the lines that were appended only to `other`, which `theirs` describes. Returns `None`
-    /// unless the result has all lines of both.
-    pub(crate) fn merge(&self, text: &str, theirs: &Self, other: &str) -> Option<(String, Self)> {
-        let is_whole = |text: &str| text.is_empty() || text.ends_with('\n');
+    /// unless the result has all lines of both. Pieces are measured in the bytes that `codec` writes.
+    pub(crate) fn merge(
+        &self,
+        text: &str,
+        theirs: &Self,
+        other: &str,
+        codec: LineCodec,
+    ) -> Option<(String, Self)> {
+        let (bytes, encoding) = (codec.encode(other.to_owned())?, codec.encoding());
+        let line_end = encoding.encode("\n".to_owned()).ok()?;
         let mut lengths = theirs.pieces.iter().map(|it| it.length as usize);
-        let mut offset = lengths.try_fold(other.len(), usize::checked_sub)?;
+        let mut offset = lengths.try_fold(bytes.len(), usize::checked_sub)?;
         let (mut merged, mut all) = (text.to_owned(), self.clone());
         for piece in &theirs.pieces {
             offset += piece.length as usize;
@@ -69,10 +77,12 @@ impl Appends {
                 continue;
             }
             let start = offset - (lacking <= piece.length).then_some(lacking)? as usize;
-            if !is_whole(&merged) || !is_whole(other.get(..start)?) {
+            let is_whole = merged.is_empty() || merged.ends_with('\n');
+            let starts_line = start == 0 || bytes.get(..start)?.ends_with(&line_end);
+            if !is_whole || !starts_line {
                 return None;
             }
-            merged += other.get(start..offset)?;
+            merged += &encoding.decode(bytes.get(start..offset)?)?;
             all.push(piece.stream, lacking);
         }
         // An origin that returned to an earlier content has appended other bytes at the same positions.

@@ -86,6 +86,7 @@ impl ZoneStore {
             at: None,
             fresh: false,
             overlay: None,
+            baseline: None,
         }
     }
 

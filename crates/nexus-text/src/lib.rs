@@ -1,19 +1,25 @@
-//! Text utilities: decoding, line diffs and merges in bounded time, expansion of paths in
+//! Text utilities: formats, encodings, line diffs and merges in bounded time, expansion of paths in
 //! settings, and the names of SQLite's files. This crate is internal to Nexus.
 #![deny(missing_docs)]
 
+mod comparable;
 mod diff;
 mod encoding;
+mod format;
 mod lines;
+pub mod parser;
 mod paths;
 pub mod sqlite;
 mod structure;
 
+pub use comparable::{Comparable, document_format, plain_text};
 pub use diff::{Replacement, diff_lines, diff_tokens, equal_pairs};
-pub use encoding::decode;
+pub use encoding::detect::{decode_lossy, may_be_text};
+pub use encoding::{Decoded, Encoding, LineCodec, decode};
+pub use format::{COMPOUND_FILE, Format, HEAD_BYTES, Layout, RTF};
 pub use lines::{
-    LINE_STEPS_MAX, Merged, TEXT_BYTES_MAX, as_text, merge_file, merge_lines, merge_with_markers,
-    steps_to_compare, unused_marker_length,
+    LINE_STEPS_MAX, Merged, TEXT_BYTES_MAX, as_text, merge_bytes, merge_file, merge_lines,
+    merge_with_markers, steps_to_compare, unused_marker_length,
 };
 pub use paths::{ExpandError, escape_path, expand_path, is_unexpanded, models_folder};
 pub use structure::breaks_structure;

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use diffy::{ConflictStyle, IncompleteHunkStyle, MergeOptions};
 
-use crate::breaks_structure;
+use crate::{LineCodec, breaks_structure};
 
 /// The length of git's conflict markers.
 const MARKER_LENGTH: usize = 7;
@@ -19,12 +19,12 @@ pub const LINE_STEPS_MAX: u64 = 200_000_000;
 
 /// The result of merging a text that both sides changed.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Merged {
+pub enum Merged<T = String> {
     /// The changes do not overlap.
-    Clean(String),
+    Clean(T),
     /// The changes conflict. The text shows all three versions of the conflicting lines between
     /// markers.
-    Marked(String),
+    Marked(T),
 }
 
 /// Merges the changes that both sides made to `base`, and marks conflicting lines. Returns `None`
@@ -44,6 +44,21 @@ pub fn merge_file(path: &str, texts: [&str; 3], steps_max: u64) -> Option<Merged
         }
         merged => merged,
     })
+}
+
+/// Works like [`merge_file`] on contents in any encoding, which the result keeps. Also returns `None`
+/// if a content is binary, or if their encodings differ.
+#[must_use]
+pub fn merge_bytes(path: &str, contents: [&[u8]; 3], steps_max: u64) -> Option<Merged<Vec<u8>>> {
+    let mut codec = LineCodec::default();
+    let [base, ours, theirs] = contents.map(|bytes| codec.decode(bytes));
+    let (base, ours, theirs) = (base?, ours?, theirs?);
+    Some(
+        match merge_file(path, [&base, &ours, &theirs], steps_max)? {
+            Merged::Clean(text) => Merged::Clean(codec.encode(text)?),
+            Merged::Marked(text) => Merged::Marked(codec.encode(text)?),
+        },
+    )
 }
 
 fn as_one_conflict(texts: [&str; 3]) -> String {

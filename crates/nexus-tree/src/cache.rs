@@ -16,7 +16,12 @@ use nexus_resources::memory::Cache;
 use parking_lot::Mutex;
 use quick_cache::{Equivalent, UnitWeighter, Weighter};
 
+use crate::forks::part_of;
 use crate::records::{DentryRecord, InodeRecord};
+
+mod forks;
+
+use forks::{ForkCache, Generation};
 
 const SHARDS: usize = 64;
 
@@ -30,15 +35,18 @@ pub struct CachedInode {
 /// A cached dentry. `None` means that the name is known not to exist.
 pub type CachedDentry = Option<(DentryRecord, Revision)>;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct InodeKey(u64, Generation);
+
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct NameKey {
-    parent: u64,
+    parent: InodeKey,
     name: Box<str>,
 }
 
 #[derive(Hash)]
 struct NameRef<'a> {
-    parent: u64,
+    parent: InodeKey,
     name: &'a str,
 }
 
@@ -51,8 +59,8 @@ impl Equivalent<NameKey> for NameRef<'_> {
 #[derive(Clone)]
 struct ByBytes;
 
-impl Weighter<u64, Arc<CachedInode>> for ByBytes {
-    fn weight(&self, _: &u64, inode: &Arc<CachedInode>) -> u64 {
+impl Weighter<InodeKey, Arc<CachedInode>> for ByBytes {
+    fn weight(&self, _: &InodeKey, inode: &Arc<CachedInode>) -> u64 {
         let record = &inode.record;
         (256 + record.inline.len() + record.name.len() + record.owner.len()) as u64
     }
@@ -68,12 +76,25 @@ impl Weighter<NameKey, CachedDentry> for ByBytes {
 pub struct Ticket {
     key: u64,
     floor: Revision,
+    inode: InodeKey,
 }
 
 /// The entries that an in-flight commit changes. If this value is dropped without an outcome, those
 /// entries are never cached again.
 #[derive(Debug, Default)]
-pub struct Changing(Vec<u64>);
+pub struct Changing {
+    keys: Vec<u64>,
+    /// The parts of the fork that the commit updates.
+    updated: Vec<u64>,
+    /// The parts in which another process's commit changes something.
+    parts: Vec<u64>,
+}
+
+impl Changing {
+    pub(crate) fn note_inode(&mut self, ino: u64) {
+        self.parts.push(part_of(ino));
+    }
+}
 
 #[derive(Default)]
 struct Shard {
@@ -85,8 +106,9 @@ struct Shard {
 
 pub struct MetaCache {
     dentries: Arc<Cache<NameKey, CachedDentry, ByBytes>>,
-    inodes: Arc<Cache<u64, Arc<CachedInode>, ByBytes>>,
-    times: Arc<Cache<u64, i64>>,
+    inodes: Arc<Cache<InodeKey, Arc<CachedInode>, ByBytes>>,
+    times: Arc<Cache<InodeKey, i64>>,
+    pub(crate) forks: ForkCache,
     shards: Box<[Mutex<Shard>]>,
     hasher: RandomState,
 }
@@ -101,50 +123,55 @@ impl MetaCache {
             dentries: Cache::new(entries(dentries), dentries, ByBytes),
             inodes: Cache::new(entries(inodes), inodes, ByBytes),
             times: Cache::new(times, times as u64, UnitWeighter),
+            forks: ForkCache::new(),
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             hasher: RandomState::new(),
         }
     }
 
     pub fn dentry(&self, parent: u64, name: &str) -> Option<CachedDentry> {
+        let parent = self.key(parent);
         self.dentries.get(&NameRef { parent, name })
     }
 
     pub fn inode(&self, ino: u64) -> Option<Arc<CachedInode>> {
-        self.inodes.get(&ino)
+        self.inodes.get(&self.key(ino))
     }
 
     pub fn time(&self, ino: u64) -> Option<i64> {
-        self.times.get(&ino)
+        self.times.get(&self.key(ino))
     }
 
     pub fn dentry_ticket(&self, parent: u64, name: &str) -> Ticket {
-        self.ticket(self.name_hash(parent, name))
+        self.ticket(self.name_hash(parent, name), parent)
     }
 
     pub fn inode_ticket(&self, ino: u64) -> Ticket {
-        self.ticket(self.inode_hash(ino))
+        self.ticket(self.inode_hash(ino), ino)
     }
 
     pub fn time_ticket(&self, ino: u64) -> Ticket {
-        self.ticket(self.time_hash(ino))
+        self.ticket(self.time_hash(ino), ino)
     }
 
     pub fn fill_dentry(&self, ticket: &Ticket, parent: u64, name: &str, dentry: CachedDentry) {
-        self.fill(ticket, || self.insert_dentry(parent, name, dentry));
+        self.fill(ticket, parent, |key| self.insert_dentry(key, name, dentry));
     }
 
     pub fn fill_inode(&self, ticket: &Ticket, ino: u64, inode: &Arc<CachedInode>) {
-        self.fill(ticket, || self.inodes.insert(ino, Arc::clone(inode)));
+        self.fill(ticket, ino, |key| {
+            self.inodes.insert(key, Arc::clone(inode));
+        });
     }
 
     pub fn fill_time(&self, ticket: &Ticket, ino: u64, time: i64) {
-        self.fill(ticket, || self.times.insert(ino, time));
+        self.fill(ticket, ino, |key| self.times.insert(key, time));
     }
 
     /// Evicts a dentry that a commit is about to change.
     pub fn change_dentry(&self, changing: &mut Changing, parent: u64, name: &str) {
         self.change(changing, self.name_hash(parent, name), || {
+            let parent = self.key(parent);
             self.dentries.remove(&NameRef { parent, name });
         });
     }
@@ -152,21 +179,44 @@ impl MetaCache {
     /// Evicts an inode that a commit is about to change.
     pub fn change_inode(&self, changing: &mut Changing, ino: u64) {
         self.change(changing, self.inode_hash(ino), || {
-            self.inodes.remove(&ino);
+            self.inodes.remove(&self.key(ino));
         });
     }
 
     /// Evicts a directory's modification time that a commit is about to change.
     pub fn change_time(&self, changing: &mut Changing, ino: u64) {
         self.change(changing, self.time_hash(ino), || {
-            self.times.remove(&ino);
+            self.times.remove(&self.key(ino));
         });
+    }
+
+    /// Evicts all entries of a fork that a commit is about to update.
+    pub(crate) fn change_parts(&self, changing: &mut Changing, parts: &[u64]) {
+        parts.iter().for_each(|part| self.forks.begin_update(*part));
+        changing.updated.extend(parts);
+    }
+
+    /// Records that a commit has updated a fork. Call this after its other changes are recorded.
+    pub(crate) fn changed_parts(&self, revision: Revision, parts: &[u64]) {
+        if parts.is_empty() {
+            return;
+        }
+        // An older commit that is reported later must not cache its values.
+        for shard in &self.shards {
+            let mut shard = shard.lock();
+            shard.floor = revision.max(shard.floor);
+        }
+        parts.iter().for_each(|part| self.forks.end_update(*part));
+        self.forks.note_changes(revision, parts.iter().copied());
     }
 
     /// Releases the entries of a commit that was not applied and never will be.
     pub fn unchanged(&self, changing: Changing) {
-        for key in changing.0 {
+        for key in changing.keys {
             self.shard(key).lock().end_change(key);
+        }
+        for part in changing.updated {
+            self.forks.end_update(part);
         }
     }
 
@@ -179,17 +229,18 @@ impl MetaCache {
         now: Option<DentryRecord>,
     ) {
         self.changed(self.name_hash(parent, name), revision, || {
-            let now = now.map(|record| (record, revision));
-            self.insert_dentry(parent, name, now);
+            if let Some(parent) = self.settled_key(parent) {
+                self.insert_dentry(parent, name, now.map(|record| (record, revision)));
+            }
         });
     }
 
     /// Records the state of an inode after a commit.
     pub fn changed_inode(&self, revision: Revision, ino: u64, now: Option<InodeRecord>) {
         self.changed(self.inode_hash(ino), revision, || {
-            if let Some(record) = now {
+            if let Some((key, record)) = self.settled_key(ino).zip(now) {
                 let inode = CachedInode { record, revision };
-                self.inodes.insert(ino, Arc::new(inode));
+                self.inodes.insert(key, Arc::new(inode));
             }
         });
     }
@@ -202,22 +253,33 @@ impl MetaCache {
 
     /// Releases the entries of another process's commit. The next read loads their new values.
     pub fn changed_elsewhere(&self, revision: Revision, changing: Changing) {
-        for key in changing.0 {
+        for key in changing.keys {
             self.changed(key, revision, || {});
         }
+        self.changed_parts(revision, &changing.updated);
+        self.forks.note_changes(revision, changing.parts);
     }
 
     pub fn entries(&self) -> usize {
         self.dentries.entries() + self.inodes.entries()
     }
 
-    fn insert_dentry(&self, parent: u64, name: &str, dentry: CachedDentry) {
+    fn key(&self, ino: u64) -> InodeKey {
+        InodeKey(ino, self.forks.generation(part_of(ino)))
+    }
+
+    /// Returns the key under which to cache an entry, unless its fork is being updated.
+    fn settled_key(&self, ino: u64) -> Option<InodeKey> {
+        Some(self.key(ino)).filter(|key| key.1.is_settled())
+    }
+
+    fn insert_dentry(&self, parent: InodeKey, name: &str, dentry: CachedDentry) {
         let name = name.into();
         self.dentries.insert(NameKey { parent, name }, dentry);
     }
 
     fn name_hash(&self, parent: u64, name: &str) -> u64 {
-        self.hasher.hash_one(NameRef { parent, name })
+        self.hasher.hash_one((parent, name))
     }
 
     fn inode_hash(&self, ino: u64) -> u64 {
@@ -233,22 +295,25 @@ impl MetaCache {
         &self.shards[shard]
     }
 
-    fn ticket(&self, key: u64) -> Ticket {
-        let floor = self.shard(key).lock().floor;
-        Ticket { key, floor }
+    fn ticket(&self, key: u64, ino: u64) -> Ticket {
+        let (floor, inode) = (self.shard(key).lock().floor, self.key(ino));
+        Ticket { key, floor, inode }
     }
 
-    fn fill(&self, ticket: &Ticket, insert: impl FnOnce()) {
+    fn fill(&self, ticket: &Ticket, ino: u64, insert: impl FnOnce(InodeKey)) {
         let shard = self.shard(ticket.key).lock();
-        if shard.floor == ticket.floor && !shard.changing.contains_key(&ticket.key) {
-            insert();
+        if shard.floor == ticket.floor
+            && !shard.changing.contains_key(&ticket.key)
+            && self.settled_key(ino) == Some(ticket.inode)
+        {
+            insert(ticket.inode);
         }
     }
 
     fn change(&self, changing: &mut Changing, key: u64, remove: impl FnOnce()) {
         let mut shard = self.shard(key).lock();
         *shard.changing.entry(key).or_default() += 1;
-        changing.0.push(key);
+        changing.keys.push(key);
         remove();
     }
 

@@ -70,6 +70,8 @@ pub(crate) struct Changed {
     pub(crate) moves_directory: bool,
     /// Whether the commit may have changed who can see what.
     pub(crate) permissions: bool,
+    /// The parts of a fork in which anything may have changed.
+    pub(crate) parts: Vec<u64>,
 }
 
 struct Holder {
@@ -320,7 +322,9 @@ impl Holder {
         let next = *self.newest.borrow() + 1;
         let is_above = |ino: &u64| self.above.get(ino).is_some_and(|ends| *ends > now);
         let is_moved = changed.moves_directory && changed.inos.iter().any(is_above);
-        if (changed.permissions || is_moved) && !self.covered.is_empty() {
+        let is_in_fork = |ino: &u64| changed.parts.contains(&crate::forks::part_of(*ino));
+        let is_updated = !changed.parts.is_empty() && self.covered.keys().any(is_in_fork);
+        if (changed.permissions || is_moved || is_updated) && !self.covered.is_empty() {
             self.covered.clear();
             self.recalled.insert(None, next);
         }

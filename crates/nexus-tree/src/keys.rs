@@ -47,6 +47,9 @@
 //! | `wb` | part of an inode, parent ino, name | as in `d`, for a name whose directory is in another part |
 //! | `wx` | ino | empty; marks a fork's inode as having its own metadata rows |
 //! | `wr` | ino, parent ino, name | empty; a former additional name of an inode |
+//! | `wu` | fork, revision | [`UpdateRecord`](crate::forks::epochs::UpdateRecord): a later base of a fork |
+//! | `wo` | fork, row key, 0, end revision or 0 | a [span](crate::forks::epochs) in which a fork had that row |
+//! | `wc` | fork, ino, kind | [`ConflictRecord`](crate::forks::epochs::ConflictRecord): a conflict that an update left |
 //! | `wn` | directory ino | a registered workspace |
 //! | `wt` | directory ino | empty; rewritten when the names in a fork's directory change |
 //!
@@ -85,6 +88,7 @@ mod cursors;
 mod history;
 mod locks;
 mod services;
+mod updates;
 
 pub use contents::{
     DELTA_COUNT_TAG, MANIFEST_TAG, all_delta_references, all_manifest_references, all_references,
@@ -102,6 +106,10 @@ pub use locks::{
 };
 pub use services::{
     all_service_rows, is_secret, service_history, service_history_after, service_row,
+};
+pub use updates::{
+    conflict_pin, fork_conflict, fork_conflicts, fork_update, fork_updates_until, is_update,
+    open_span, rows_of_updates, span, spans_between,
 };
 
 pub const LOG_TAG: u8 = b'l';

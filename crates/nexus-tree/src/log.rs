@@ -21,6 +21,13 @@ pub const UNDO: &str = "undo";
 pub const RESTORE: &str = "restore";
 /// The `operation` name of a merge commit.
 pub const MERGE: &str = "merge";
+/// The `operation` name of the update of a fork.
+pub const UPDATE: &str = "update";
+
+/// Returns whether a record is the update of a fork, which is not the work of its actor.
+pub fn is_update(record: &Record) -> bool {
+    record.operation.as_deref() == Some(UPDATE)
+}
 
 /// Returns the newest record, without its continuation rows.
 #[nexus_macros::declare_send]
@@ -44,6 +51,7 @@ fn record(revision: Revision, record: LogRecord) -> Result<Record> {
         time: Timestamp(record.time),
         about: record.about.into_iter().map(Revision).collect(),
         service_rows: rows.collect(),
+        authors: record.authors,
         changes: changes.collect::<Result<_>>()?,
         ..record.{actor, on_behalf_of, key_id, session, program, request_id, operation, partly}
     }))

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use crate::cache::Changing;
 use crate::floor::Floor;
+use crate::forks::epochs::UpdateRecord;
 use crate::quota::Load;
 use crate::tree::{FormatRecord, Tree};
 use crate::{keys, records};
@@ -158,6 +159,11 @@ impl CommitObserver for Observer {
                 Op::Put(key, part) if keys::all_parts().contains(key) => {
                     tree.expect_fork(&records::decode(part.clone()).unwrap_or_default());
                 }
+                Op::PutStamped(key, update) if keys::is_update(key) => {
+                    let update: UpdateRecord = records::decode(update.clone()).unwrap_or_default();
+                    tree.cache.change_parts(&mut changing, &update.parts);
+                    may_move = true;
+                }
                 Op::Put(key, _) | Op::Delete(key) | Op::Max(key, _) => {
                     may_move |= key.starts_with(b"d");
                     drop_from_cache(&tree, &mut changing, key);
@@ -187,6 +193,9 @@ pub(crate) fn drop_from_cache(tree: &Tree, changing: &mut Changing, key: &Bytes)
         return;
     };
     let ino = u64::from_be_bytes(*ino);
+    if b"id".contains(tag) {
+        changing.note_inode(ino);
+    }
     match tag {
         b'i' => tree.cache.change_inode(changing, ino),
         b't' => tree.cache.change_time(changing, ino),

@@ -89,17 +89,16 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
 /// Returns the absolute path that results from following a symbolic link in `dir` to `target` and
 /// appending `rest`. `..` is resolved lexically.
 pub fn follow(dir: &str, target: &str, rest: &str) -> Result<String> {
-    let mut parts: Vec<&str> = if target.starts_with('/') {
-        vec![]
-    } else {
-        names(dir).collect()
-    };
+    // The links in a proposal stay in it.
+    let floor = usize::from(nexus_api::proposal_paths::id_of(dir).is_some());
+    let mut parts: Vec<&str> = names(dir).collect();
+    if target.starts_with('/') {
+        parts.truncate(floor);
+    }
     for part in target.split('/').chain(rest.split('/')) {
         match part {
             "" | "." => {}
-            ".." => {
-                parts.pop();
-            }
+            ".." => parts.truncate(parts.len().saturating_sub(1).max(floor)),
             name => parts.push(name),
         }
     }

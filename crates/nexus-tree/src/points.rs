@@ -26,6 +26,7 @@ impl Tree {
             at,
             fresh: false,
             overlay: None,
+            baseline: None,
         })
     }
 

@@ -274,6 +274,9 @@ pub struct LogRecord {
     /// The rows that a service's commit changed. Such a commit changes no files.
     #[prost(message, repeated, tag = "15")]
     pub service_rows: Vec<ServiceRowRecord>,
+    /// For a merge, the principals other than the actor whose work it contains, as `kind:id`.
+    #[prost(string, repeated, tag = "16")]
+    pub authors: Vec<String>,
 }
 
 /// A row that a service has written or removed.

@@ -69,6 +69,8 @@ pub struct Tree {
     pub parts: quick_cache::sync::Cache<u64, Arc<Part>>,
     /// See [`Tree::has_run_forks`].
     pub(crate) run_forks: AtomicBool,
+    /// See [`Tree::has_proposals`].
+    pub(crate) proposals: AtomicBool,
     /// The revision of [`keys::TOPOLOGY`].
     pub topology: AtomicU64,
     pub moments: Moments,
@@ -195,6 +197,7 @@ impl Tree {
             inos: InoAllocator::default(),
             parts: quick_cache::sync::Cache::new(PARTS_KEPT),
             run_forks: AtomicBool::new(false),
+            proposals: AtomicBool::new(false),
             topology: AtomicU64::new(topology),
             mounts: MountPoints::default(),
             prepared,
@@ -367,6 +370,11 @@ pub fn format_with_replicas(hash: HashAlgorithm) -> Op {
 /// Returns the operation that upgrades a zone to the format that a subzone and its parent require.
 pub fn format_with_subzones(hash: HashAlgorithm) -> Op {
     at_least_format(FORMAT_VERSION_SUBZONES, hash)
+}
+
+/// Returns the operation that upgrades a zone to the format that updated forks require.
+pub(crate) fn format_with_updates(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_UPDATES, hash)
 }
 
 /// The encoded records of one zone differ only in the version's byte, so `Max` never downgrades.

@@ -41,6 +41,7 @@ mod intercepted;
 mod lineage;
 mod log_record;
 mod mounts;
+mod outcome;
 mod preload;
 mod quotas;
 mod replacing;
@@ -181,6 +182,7 @@ pub struct Tx<'a> {
     /// The name of the overall operation, and the revisions that it refers to.
     operation: Option<(&'static str, Vec<u64>)>,
     partly: bool,
+    authors: Vec<String>,
     ignores_pause: bool,
     /// Whether a content stays in an attached store.
     has_external: bool,
@@ -200,10 +202,8 @@ impl<'a> Tx<'a> {
             warnings: Vec::new(),
             moment,
             view: View {
-                tree,
-                at: None,
                 fresh: attempt > 0,
-                overlay: None,
+                ..View::latest(tree)
             },
             topology: Revision(tree.topology.load(Ordering::Acquire)),
             moves_directory: false,
@@ -241,6 +241,7 @@ impl<'a> Tx<'a> {
             exceeds_quotas: false,
             operation: None,
             partly: false,
+            authors: Vec::new(),
             ignores_pause: false,
             has_external: false,
             too_large: "the change is too large for one atomic commit; split it into smaller changes",
@@ -534,29 +535,6 @@ impl<'a> Tx<'a> {
         self.detaches = true;
         self.ops
             .push(Op::PutStamped(keys::purge_entry(dir), Bytes::new()));
-    }
-
-    /// Registers the manifest pages of a content that is being written.
-    pub async fn place_manifest(
-        &mut self,
-        etag: &Bytes,
-        first: &[u8],
-        pages: &[(u64, ManifestPage)],
-    ) -> Result<()> {
-        if !self.manifests.contains_key(etag) {
-            let manifest = match self.view.get(first).await? {
-                Some(_) => Manifest::Stored,
-                None => Manifest::New(pages.to_vec()),
-            };
-            self.manifests.insert(etag.clone(), manifest);
-        }
-        Ok(())
-    }
-
-    /// Returns whether the commit adds a content's manifest. Otherwise the store already has one,
-    /// possibly with different chunk boundaries.
-    pub fn adds_manifest(&self, etag: &Bytes) -> bool {
-        matches!(self.manifests.get(etag), Some(Manifest::New(_)))
     }
 
     /// Protects content from collection until the commit has finished.

@@ -2,7 +2,7 @@
 //! they were at a revision.
 
 use crate::Compiled;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -11,13 +11,14 @@ use nexus_kernel::{Freshness, KeyRange, Result, Revision, Scan, Value};
 use nexus_service_api::helpers::Scanner;
 
 use crate::cache::{CachedDentry, CachedInode, Ticket};
-use crate::forks::is_forked;
+use crate::forks::{Baseline, is_forked};
 use crate::keys;
 pub use crate::keys::next_key;
 use crate::records::{self, DentryRecord, Ended};
 use crate::tree::Tree;
 
 mod cached;
+mod forked;
 
 /// The minimum number of superseded dentries that a historical listing reads at a time.
 const PAST_ROWS_MIN: usize = 100;
@@ -32,6 +33,8 @@ pub struct View<'a> {
     pub fresh: bool,
     /// Additional entries to show that have no current rows.
     pub overlay: Option<&'a dyn Overlay>,
+    /// In a view of a revision, a fork to show without its own changes.
+    pub baseline: Option<Baseline>,
 }
 
 /// Deleted trees that a view shows as if they still existed, for dry runs.
@@ -73,12 +76,24 @@ enum RowAt {
 
 #[nexus_macros::declare_send]
 impl<'a> View<'a> {
+    /// Returns a view of the latest state.
+    pub fn latest(tree: &'a Tree) -> Self {
+        Self {
+            tree,
+            at: None,
+            fresh: false,
+            overlay: None,
+            baseline: None,
+        }
+    }
+
     /// Returns a view of a past revision, which must be readable.
     #[must_use]
     pub fn as_of(self, revision: Revision) -> Self {
         Self {
             at: Some(revision),
             overlay: None,
+            baseline: None,
             ..self
         }
     }
@@ -99,12 +114,20 @@ impl<'a> View<'a> {
                 None => Ok(found),
             };
         };
-        let live = self.get(&keys::dentry(parent, name)).await?;
+        if self.skips_rows(parent).await? {
+            return self.shown_dentry(parent, name).await;
+        }
+        let key = keys::dentry(parent, name);
+        let live = self.get(&key).await?;
         let range = keys::dentry_history_after(parent, name, at);
-        match self.row_at(at, live, range).await? {
-            RowAt::Was(past) => named(past.record, past.since),
-            RowAt::WasNot => Ok(None),
-            RowAt::NoRow => self.shown_dentry(parent, name).await,
+        let has_row = match self.row_at(at, live, range).await? {
+            RowAt::Was(past) => return named(past.record, past.since),
+            RowAt::WasNot => true,
+            RowAt::NoRow => false,
+        };
+        match self.inherits(parent, &key, has_row).await? {
+            true => self.shown_dentry(parent, name).await,
+            false => Ok(None),
         }
     }
 
@@ -156,12 +179,20 @@ impl<'a> View<'a> {
                 (None, found) => Ok(found),
             };
         };
-        let live = self.get(&keys::inode(ino)).await?;
+        if self.skips_rows(ino).await? {
+            return self.shown_inode(ino).await;
+        }
+        let key = keys::inode(ino);
+        let live = self.get(&key).await?;
         let range = keys::inode_history_after(ino, at);
-        match self.row_at(at, live, range).await? {
-            RowAt::Was(past) => stored_inode(past.record, past.since),
-            RowAt::WasNot => Ok(None),
-            RowAt::NoRow => self.shown_inode(ino).await,
+        let has_row = match self.row_at(at, live, range).await? {
+            RowAt::Was(past) => return stored_inode(past.record, past.since),
+            RowAt::WasNot => true,
+            RowAt::NoRow => false,
+        };
+        match self.inherits(ino, &key, has_row).await? {
+            true => self.shown_inode(ino).await,
+            false => Ok(None),
         }
     }
 
@@ -239,10 +270,15 @@ impl<'a> View<'a> {
         }
         let ticket = self.tree.cache.time_ticket(ino);
         let value = self.get(&keys::directory_time(ino)).await?;
-        let time = match value {
-            Some(v) => v.bytes.first_chunk().map_or(0, |b| i64::from_be_bytes(*b)),
-            None => self.part(ino).await?.map_or(0, |part| part.record.time),
-        };
+        let stored = value.as_ref().and_then(|it| it.bytes.first_chunk());
+        let mut time = stored.map_or(0, |bytes| i64::from_be_bytes(*bytes));
+        if let Some(part) = self.part(ino).await? {
+            // An update may have changed the entries of any directory.
+            let epoch = self.epoch(&part).await?;
+            if value.is_none_or(|it| it.revision < epoch.since) {
+                time = epoch.time;
+            }
+        }
         self.tree.cache.fill_time(&ticket, ino, time);
         Ok(time)
     }
@@ -397,58 +433,6 @@ impl<'a> View<'a> {
         Ok(Some(last))
     }
 
-    /// Works like [`children`](Self::children) in a fork. Rows take precedence, and other names are
-    /// inherited from the origin. A view of the latest state skips empty pages.
-    async fn forked_children(
-        &self,
-        dir: u64,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<(Vec<Child>, Option<String>)> {
-        let mut after = after.map(str::to_owned);
-        loop {
-            let (children, last) = self.forked_page(dir, after.as_deref(), limit).await?;
-            if self.at.is_some() || !children.is_empty() || last.is_none() {
-                return Ok((children, last));
-            }
-            after = last;
-        }
-    }
-
-    async fn forked_page(
-        &self,
-        dir: u64,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<(Vec<Child>, Option<String>)> {
-        let (shown, shown_to) = self.shown_children(dir, after, limit).await?;
-        let page = self.scan(keys::dentries(dir, after), limit).await?;
-        let mut written = BTreeSet::new();
-        let mut of_rows = BTreeMap::new();
-        let mut rows_to = None;
-        for entry in page.entries {
-            let holds = self.at.is_none_or(|at| entry.value.revision <= at);
-            let Child { name, dentry } = child(&entry.key, entry.value.bytes)?;
-            rows_to = Some(name.clone()).filter(|_| page.more);
-            if holds && dentry.ino != 0 {
-                of_rows.insert(name.clone(), dentry);
-            }
-            written.insert(name);
-        }
-        let rows = limit.max(PAST_ROWS_MIN);
-        let ended_to = match self.at {
-            Some(at) => self.merge_past(dir, after, rows, at, &mut of_rows).await?,
-            None => None,
-        };
-        // In a fork, a name that ever had a row still has one, which hides the origin's entry.
-        let unwritten = shown
-            .into_iter()
-            .filter(|child| !written.contains(&child.name));
-        of_rows.extend(unwritten.map(|child| (child.name, child.dentry)));
-        let last = [shown_to, rows_to, ended_to].into_iter().flatten().min();
-        Ok(page_up_to(of_rows, last, limit))
-    }
-
     /// Returns the value that was current at `at`: either `live` or a superseded value in
     /// `after_at`.
     pub async fn state_at(
@@ -464,8 +448,8 @@ impl<'a> View<'a> {
     }
 
     /// Works like [`state_at`](Self::state_at), but distinguishes a value that was absent at `at`
-    /// from a row that was never written. Rows in a fork are never deleted, so a key without a live
-    /// row has no superseded values.
+    /// from a row that was never written. Only an update deletes the rows of a fork, so in its
+    /// latest epoch a key without a live row has no superseded values.
     async fn row_at(&self, at: Revision, live: Option<Value>, after_at: KeyRange) -> Result<RowAt> {
         let written = live.is_some();
         if let Some(live) = live

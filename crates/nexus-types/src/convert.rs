@@ -47,7 +47,7 @@ conversions! {
         changes: record.changes.into_iter().map(Into::into).collect(),
         ..record.{
             revision, time, actor, on_behalf_of, key_id, session, program, request_id, operation,
-            about, service_rows,
+            about, service_rows, authors,
         }
     }
 }
@@ -106,7 +106,7 @@ impl TryFrom<api::Record> for Record {
             partly: false,
             ..record.{
                 revision, time, actor, on_behalf_of, key_id, session, program, request_id,
-                operation, about, service_rows,
+                operation, about, service_rows, authors,
             }
         }))
     }

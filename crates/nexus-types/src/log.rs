@@ -34,6 +34,8 @@ pub struct Record {
     pub changes: Vec<Change>,
     /// The changed rows of the service that `operation` names.
     pub service_rows: Vec<ServiceRow>,
+    /// For a merge, the principals other than the actor whose work it contains, as `kind:id`.
+    pub authors: Vec<String>,
 }
 
 impl Record {
@@ -58,6 +60,7 @@ impl Record {
             about: self.about.clone(),
             partly: self.partly,
             service_rows: self.service_rows.clone(),
+            authors: self.authors.clone(),
             changes,
         }
     }

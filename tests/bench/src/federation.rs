@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use nexus_api::{CreateZone, Role, ShareZone, ask};
+use nexus_api::{CreateKey, CreateZone, Rights, Role, ShareZone, ask};
 use nexus_client::{
     At, Client, Durability, GrepQuery, ListOptions, MkdirOptions, ReadOptions, WriteOptions,
 };
@@ -19,6 +19,7 @@ use crate::scale::resident_mib;
 use crate::zone::{folder, noise};
 
 const MOUNTS: usize = 10_000;
+const PROPOSALS: usize = 1_000;
 /// The delay that a proxy adds to each call from one cluster to the other.
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 
@@ -127,6 +128,7 @@ pub(crate) async fn run(
     across_a_local_mount(report, node).await?;
     across_a_remote_mount(report, node, mib).await?;
     grep(report, node).await?;
+    proposals(report, node).await?;
     many_mounts(report, node).await
 }
 
@@ -310,6 +312,49 @@ async fn grep(report: &mut Report, node: &Path) -> Result<()> {
         "in one zone",
         1.3,
     );
+    Ok(())
+}
+
+/// The plain writes go to a node that has no proposals.
+async fn proposals(report: &mut Report, node: &Path) -> Result<()> {
+    let (site, plain) = (Site::start(node).await?, Site::start(node).await?);
+    let connect = async |site: &Site, propose: bool| {
+        let key = ask!(CreateKey {
+            name: "coder".to_owned(),
+            id: "coder".to_owned(),
+            rights: Rights::ReadWrite,
+            propose
+        });
+        let secret = site.client.call(key).await?.secret;
+        Client::connect(&format!("http://{}", site.server.address()), &secret).await
+    };
+    // An unchanged content might need no commit.
+    let count = std::cell::Cell::new(0);
+    let write = async |client: &Client| {
+        let content = noise(count.replace(count.get() + 1), 4096);
+        let written = client.write("/a/b/c/f", content, WriteOptions::default());
+        written.await.map(drop)
+    };
+    site.put("/a/b/c/f").await?;
+    plain.put("/a/b/c/f").await?;
+    let (agent, writer) = (connect(&site, true).await?, connect(&plain, false).await?);
+    for (others, what) in [
+        (0, "write in a proposal"),
+        (PROPOSALS - 1, "write in one of 1,000 proposals"),
+    ] {
+        for _ in 0..others {
+            write(&connect(&site, true).await?).await?;
+        }
+        let write = &write;
+        let [inside, outside] = [&agent, &writer].map(|it| move || write(it).boxed_local());
+        add(
+            report,
+            what,
+            medians(1_000, [&inside, &outside]).await?,
+            "outside",
+            1.3,
+        );
+    }
     Ok(())
 }
 

@@ -22,7 +22,8 @@ const LATER: usize = 1_000;
 pub(crate) async fn run(report: &mut Report, files: usize) -> Result<()> {
     keeping(report).await?;
     snapshots(report, files).await?;
-    as_of(report).await
+    as_of(report).await?;
+    crate::blame::run(report).await
 }
 
 /// The time and disk space that the overwrites used.

@@ -9,6 +9,7 @@
 mod archive;
 mod automation;
 mod baseline;
+mod blame;
 mod cluster;
 mod create;
 mod diff;

@@ -8,6 +8,8 @@ mod small;
 pub(crate) mod subjects;
 mod trees;
 
+pub(crate) use trees::git_in;
+
 use std::path::Path;
 
 use anyhow::{Result, bail};

@@ -246,3 +246,36 @@ fn undoing_a_merge_by_revision_names_its_part_in_a_subzone() {
     ok(&cli, advice.split('`').next().unwrap());
     assert_eq!(ok(&cli, "cat /co/a/f") + &ok(&cli, "cat /co/g"), "oneone");
 }
+
+#[test]
+fn a_merge_is_reviewed_and_chosen_across_subzones() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    all(
+        &admin,
+        "write -p /co/a/f one; write /co/g one; zones split /co/a; fork /co /try",
+    );
+    all(
+        &admin,
+        "write /try/a/f inner; write /try/a/new added; write /try/g outer",
+    );
+    let token = |shown: &str| shown.split_whitespace().last().unwrap().to_owned();
+    let shown = ok(&admin, "merge /try --dry-run --diff");
+    for line in ["+++ /co/a/f", "+inner", "+added", "+++ /co/g", "+outer"] {
+        assert!(shown.contains(line), "{shown}");
+    }
+    ok(&admin, "write /try/a/f unseen");
+    let stale = format!("merge /try --reviewed {}", token(&shown));
+    refused(&admin, &stale, "the fork has changed");
+    assert_eq!(ok(&admin, "cat /co/g"), "one");
+
+    ok(&admin, "merge /try --only /co/a/new");
+    let texts = ["/co/a/new", "/co/a/f", "/co/g"].map(|it| ok(&admin, &format!("cat {it}")));
+    assert_eq!(texts, ["added", "one", "one"]);
+    let shown = ok(&admin, "merge /try --dry-run --diff");
+    assert!(!shown.contains("/co/a/new"), "{shown}");
+    ok(&admin, &format!("merge /try --reviewed {}", token(&shown)));
+    assert_eq!(ok(&admin, "cat /co/a/f"), "unseen");
+    assert_eq!(ok(&admin, "cat /co/g"), "outer");
+}

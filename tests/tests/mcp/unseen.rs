@@ -31,7 +31,7 @@ fn a_converted_file_is_called_a_conversion_and_is_never_replaced_by_text() {
     for (path, bytes) in [
         ("/a.docx", WORD),
         ("/a.pdf", PDF),
-        ("/latin", b"caf\xe9 au lait\n"),
+        ("/mixed", b"caf\xc3\xa9\ncaf\xe9 au lait\n"),
     ] {
         http.write(path, bytes).ok();
         let stat = json!({ "name": "stat", "arguments": at(path) });
@@ -282,4 +282,21 @@ fn edit_file_keeps_the_indentation_of_the_file() {
         client.ok("edit_file", edits);
         assert_eq!(cli.ok(["cat", "/a"]), after);
     }
+}
+
+#[test]
+fn text_in_a_code_page_is_changed_without_loss() {
+    let home = Home::new();
+    let node = home.start();
+    let http = node.http();
+    let mut files = Client::process(&node.cli(), "files");
+    http.write("/a", &b"Geb\xfchr f\xfcr M\xfcller\n"[..]).ok();
+    assert!(files.ok("read", at("/a")).contains("Gebühr für Müller"));
+    files.refused("write", text("/a", "日本\n"), "lacks a character");
+    files.ok("write", text("/a", "Gebühr für Jürgen\n"));
+    let edit = json!({ "path": "/a", "old_string": "Jürgen", "new_string": "Jörg" });
+    files.ok("edit", edit);
+    assert_eq!(http.read("/a").body, b"Geb\xfchr f\xfcr J\xf6rg\n");
+    let diff = files.ok("history", json!({ "path": "/a", "version": 3 }));
+    assert!(diff.contains("+Gebühr für Jörg"), "{diff}");
 }

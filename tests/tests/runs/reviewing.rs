@@ -84,3 +84,24 @@ fn a_folder_of_the_home_folder_may_be_on_another_disk() {
         disk.path().display()
     ));
 }
+
+#[test]
+fn documents_and_legacy_text_are_reviewed_and_merged() {
+    Desk::with(REPOSITORY).sh(
+        r#"fees() { printf 'Gebühr: %s\n-\nfür Müller: %s\n' $2 $3 | iconv -f UTF-8 -t $1; }
+        word() { printf '{\\rtf1 Geb\374hr: %s}' $1; }
+        for e in LATIN1 UTF-16; do fees $e 1000 2 > $e; fees $e 9000 2 > new-$e; done
+        echo '{"cells": [{"cell_type": "code", "source": ["plot(1)"]}]}' > a.ipynb
+        word 1000 > a.rtf; word 7000 > new-a.rtf; git add .; git commit -qm fees
+        nexus run exec r -- sh -ec 'for f in LATIN1 UTF-16 a.rtf; do cat new-$f > $f; done; sed -i s/1/2/ a.ipynb; printf "%%PDF-1.4\0" > cut.pdf'
+        said=$(nexus run diff r)
+        same "$(echo "$said" | grep -ac '^# +Gebühr: 9000')" 2
+        has "$(nexus run diff r a.ipynb --readable)" "+    plot(2)"
+        has "$said" "hr: 7000"; has "$said" "The new version cannot be read"
+        git clone -q . ../copy; nexus run diff r | git -C ../copy apply -
+        for f in LATIN1 UTF-16 a.rtf; do cmp new-$f ../copy/$f; done
+        for e in LATIN1 UTF-16; do fees $e 1000 5 > $e; done
+        nexus run keep r
+        for e in LATIN1 UTF-16; do fees $e 9000 5 | cmp - $e; done"#,
+    );
+}

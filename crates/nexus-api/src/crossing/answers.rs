@@ -111,13 +111,14 @@ outward! {
     BatchChanged { part changes }
     Edited { diff diff, part stat }
     Version { name author }
-    Save { name author, inside path }
+    Save { name author, name merged_by, inside path }
     ConflictPage { part conflicts }
     SiteConflict { path path, name author, name winner_author }
     ActivityPage { part sessions }
     SessionSummary { name actor, name other_actors, name on_behalf_of, path directory, path paths }
     SessionReview { part summary, part files }
     ChangedFile { path path, path old_path }
+    SessionDiff { part diffs }
     LastChange { path path, name actor, name on_behalf_of }
     CurrentRevision {}
     Replicated {}
@@ -129,13 +130,14 @@ outward! {
     LineageEntry { part source, part file, name actor }
     UndoReport {
         part effects, part conflicts, part merged, path kept, part remaining, path backups,
-        name actors, part mounts, zone zone_path
+        name actors, part mounts, zone zone_path, part diffs
     }
     UndoRemainder { inside path }
     UndoJob { part job, part report }
     Job { name started_by }
     UndoEffect { path path, path from }
     UndoConflict { path path, name actor }
+    UndoDiff { path path, part diff }
     UndoMerged { path path }
     MountUndo { path path }
     EndedLease { name holder }
@@ -178,6 +180,7 @@ macro_rules! outward_record {
             ) -> nexus_kernel::Result<()> {
                 $crate::outward!(@name mapping self.actor);
                 $crate::outward!(@name mapping self.on_behalf_of);
+                $crate::outward!(@name mapping self.authors);
                 for mut change in std::mem::take(&mut self.changes) {
                     if let Some(old) = &mut change.old_path && !mapping.try_path(old)? {
                         change.old_path = None;

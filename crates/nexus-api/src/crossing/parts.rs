@@ -1,8 +1,8 @@
 //! The fields of a request that are rewritten at a mount.
 
-use nexus_kernel::Durability;
+use nexus_kernel::{Durability, Revision};
 
-use crate::{At, BatchStep, DiffFiles, StatPath, SubmitTask, VersionAt};
+use crate::{At, BatchStep, DiffFiles, DiffSession, StatPath, SubmitTask, VersionAt};
 
 /// A field that holds any number of texts.
 pub trait Texts {
@@ -164,6 +164,12 @@ impl<'a> Parts<'a> {
     pub(crate) fn of_stat(stat: &'a mut StatPath) -> Self {
         let parts = Self::default().at(&mut stat.at);
         parts.add(stat.path.texts(), !stat.no_follow)
+    }
+
+    pub(crate) fn of_session_diff(diff: &'a mut DiffSession) -> Self {
+        let parts = Self::default().at(&mut At::revision(Revision(diff.before)));
+        let parts = parts.enters(&mut diff.path).enters(&mut diff.old_path);
+        parts.names(&mut diff.actor)
     }
 
     pub(crate) fn of_diff(diff: &'a mut DiffFiles) -> Self {

@@ -25,12 +25,14 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.change(|call, request: Rename| async move {
         let options = convert!(MoveOptions { ..request.{replace, parents, durability} });
-        let renamed = call.files.rename(&request.from, &request.to, options);
+        let files = call.files.if_matches(&request.from, request.if_match);
+        let renamed = files.rename(&request.from, &request.to, options);
         renamed.await.map(Into::into)
     });
     table.change(|call, request: Copy| async move {
         let options = convert!(MoveOptions { ..request.{replace, parents, durability} });
-        let copied = call.files.copy(&request.from, &request.to, options);
+        let files = call.files.if_matches(&request.from, request.if_match);
+        let copied = files.copy(&request.from, &request.to, options);
         copied.await.map(Into::into)
     });
     table.change(|call, request: MakeSymlink| async move {

@@ -13,7 +13,7 @@ use nexus_proto::v1::{AttachShareResponse, DescribePeerRequest, ReleaseShareResp
 
 use super::{Call, Table};
 
-fn site(call: &Call) -> Result<Site> {
+pub(super) fn site(call: &Call) -> Result<Site> {
     call.zone()?.site()
 }
 

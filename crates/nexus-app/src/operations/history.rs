@@ -2,8 +2,9 @@
 
 use futures::StreamExt;
 use nexus_api::{
-    DiffFiles, DiffTrees, GetRevision, ListActivity, ListDeleted, ListLastChanges, ListSaves,
-    ListVersions, ReadLog, ReviewSession, Rollback, Sync, TraceLineage, convert,
+    Blame, DiffFiles, DiffSession, DiffTrees, GetRevision, ListActivity, ListDeleted,
+    ListLastChanges, ListSaves, ListVersions, ReadLog, ReviewSession, Rollback, Sync, TraceLineage,
+    convert,
 };
 use nexus_dispatch::Items;
 use nexus_dispatch::requests::ListVersionSources;
@@ -65,6 +66,8 @@ fn serve_comparisons(table: &mut Table) {
     table.serve(
         |call, request: ReviewSession| async move { call.files.review_session(request).await },
     );
+    table.serve(|call, request: DiffSession| async move { call.files.diff_session(request).await });
+    table.serve(|call, request: Blame| async move { call.files.blame(request).await });
     table.serve(|call, request: ListLastChanges| async move {
         let at = At::try_from(&request.at)?;
         call.files.last_changes(&request.paths, at).await
@@ -77,8 +80,8 @@ fn serve_comparisons(table: &mut Table) {
         let to_path = request.to_path.as_deref().unwrap_or(&request.path);
         let diff = call
             .files
-            .diff_files((&request.path, from), (to_path, to), request.mode);
-        diff.await.map(Into::into)
+            .diff_readably((&request.path, from), (to_path, to), request.mode);
+        diff.await
     });
     table.serve(|call, request: DiffTrees| async move {
         let query = convert!(TreeDiffQuery {

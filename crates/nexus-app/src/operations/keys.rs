@@ -2,7 +2,8 @@
 
 use nexus_api::{
     AddS3Host, CreateKey, CreateS3Credential, Delegate, GetKey, Identity, KeyPage, LimitKey,
-    ListDelegations, ListKeys, NewKey, PrincipalKind, RevokeKey, UpdateKey, Whoami, convert,
+    ListDelegations, ListKeys, ListProposingKeys, NewKey, PrincipalKind, ProposingKeys, RevokeKey,
+    UpdateKey, Whoami, convert,
 };
 use nexus_dispatch::requests::ChangeKey;
 use nexus_kernel::Error;
@@ -38,7 +39,10 @@ pub(super) fn serve(table: &mut Table) {
             prefix: join_prefixes(request.prefix.iter().chain(&request.other_prefixes)),
             ..request.{name, kind, id, rights, expires}
         });
-        let created = call.keys()?.create(call.context(), new).await?;
+        let created = match request.propose {
+            true => call.keys()?.create_proposing(call.context(), new).await?,
+            false => call.keys()?.create(call.context(), new).await?,
+        };
         Ok(to_new_key(created))
     });
     delegations(table);
@@ -98,6 +102,10 @@ fn delegations(table: &mut Table) {
     table.serve(|call, _: ListDelegations| async move {
         let keys = call.keys()?.delegations(&call.context().principal);
         Ok(KeyPage { keys, next: None })
+    });
+    table.serve(|call, _: ListProposingKeys| async move {
+        let key_ids = call.keys()?.proposing_keys(&call.context().principal);
+        Ok(ProposingKeys { key_ids })
     });
 }
 

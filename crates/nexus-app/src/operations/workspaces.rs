@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use nexus_api::{
     GetWorkspace, ListForks, ListWorkspaces, MakeFork, Merge, MergeTexts, RegisterWorkspace,
-    UnregisterWorkspace, convert,
+    ReviewMerge, UnregisterWorkspace, UpdateFork, convert,
 };
-use nexus_fs::{ForkOptions, MergeOptions, NewWorkspace};
+use nexus_fs::{At, ForkOptions, NewWorkspace};
 
 use super::Table;
 use crate::paging::page_limit;
@@ -34,9 +34,11 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.change(|call, request: MakeFork| async move {
         let options = convert!(ForkOptions { ..request.{parents, durability} });
-        let made = call.files.fork(&request.from, &request.to, options);
+        let at = At::try_from(&request.at)?;
+        let made = call.files.fork_at(&request.from, &request.to, at, options);
         made.await.map(Into::into)
     });
+    table.serve(|call, request: UpdateFork| async move { call.files.update_fork(request).await });
     table.serve(|call, request: ListForks| async move {
         let limit = page_limit(request.limit)?;
         let page = call
@@ -48,10 +50,8 @@ pub(super) fn serve(table: &mut Table) {
         |call, request: MergeTexts| async move { call.files.merge_given_texts(request).await },
     );
     table.serve(|call, request: Merge| async move {
-        let options = convert!(MergeOptions { ..request.{into, strategy, dry_run, durability} });
-        call.files
-            .merge_resolving(&request.fork, options, &request.resolutions)
-            .await
-            .map(Into::into)
+        call.files.merge_requested(&request).await.map(Into::into)
     });
+    table
+        .serve(|call, request: ReviewMerge| async move { call.files.review_merge(&request).await });
 }

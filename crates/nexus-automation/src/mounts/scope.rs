@@ -14,6 +14,7 @@ use nexus_fs::{Change, PathPattern, Record, Session};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::guest::PEER;
+use nexus_service_api::reviews::ProposedPath;
 use serde_json::{Value, json};
 
 use crate::context::ZoneContext;
@@ -167,6 +168,12 @@ impl Scope {
             self.patterns.iter().any(|glob| glob.matches(path))
                 || change.kind.is_of_a_tree() && self.starts_in(path)
         })
+    }
+
+    pub(crate) fn selects_proposed(&self, proposed: &ProposedPath) -> bool {
+        let path = &proposed.path;
+        self.patterns.iter().any(|glob| glob.matches(path))
+            || proposed.is_tree && self.reaches(path)
     }
 
     pub(super) fn reaches(&self, directory: &str) -> bool {

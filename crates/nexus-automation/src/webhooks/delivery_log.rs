@@ -333,8 +333,14 @@ pub(super) async fn is_readable(
     event: &Value,
 ) -> Result<bool> {
     let data = &event["data"];
-    let at = At::Revision(Revision(data["revision"].as_u64().unwrap_or_default()));
-    let paths = [&data["path"], &data["old_path"]];
+    // A proposal may have paths in several zones, which share only the time.
+    let time = data["time"].as_str().and_then(|it| it.parse().ok());
+    let revision = At::Revision(Revision(data["revision"].as_u64().unwrap_or_default()));
+    let at = time
+        .filter(|_| data["proposal"].is_object())
+        .unwrap_or(revision);
+    let listed = data["paths"].as_array().into_iter().flatten();
+    let paths: Vec<&Value> = listed.chain([&data["path"], &data["old_path"]]).collect();
     // The id of a mounted zone's event ends with the way to that zone.
     let via = event["id"].as_str().unwrap_or_default().split('-').skip(2);
     let via: Vec<u64> = via.filter_map(|ino| ino.parse().ok()).collect();

@@ -15,13 +15,14 @@ use nexus_api::{
 use nexus_dispatch::requests::{Body, WriteFile};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Idempotency};
 use nexus_fs::{
-    At, Changed, MoveOptions, RemoveOptions, Replace, Session, WriteOptions, is_within,
+    At, Changed, Fingerprint, MoveOptions, RemoveOptions, Replace, Session, WriteOptions, is_within,
 };
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_knowledge::{Knowledge, Requester};
 use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
 use serde_json::{Value, json};
 
+use super::approved::{normal, unchanged};
 use super::definition::Definition;
 use super::run::SESSION;
 use super::runner::{Entry, Runner};
@@ -61,6 +62,27 @@ pub(super) fn model(context: &ZoneContext) -> Result<&dyn LanguageModel> {
             "a `model` step needs a language model; configure one with the node's setting \
              `model.url`",
         )
+    })
+}
+
+/// Renders the path of a step, which defaults to that of the event.
+pub(super) fn path_in(
+    given: Option<&Template>,
+    workflow: &Definition,
+    scope: &Scope,
+) -> Result<String> {
+    let Some(given) = given else {
+        let path = scope.event()["path"].as_str().map(str::to_owned);
+        return path.ok_or_else(|| {
+            Error::invalid(
+                "the step needs a path because this execution was not triggered by a file",
+            )
+        });
+    };
+    // The path may come from a command's output, which ends in a line break.
+    Ok(match given.text(scope)?.trim_end_matches(['\r', '\n']) {
+        path if path.starts_with('/') => path.to_owned(),
+        path => join(&workflow.directory, path.trim_start_matches("./")),
     })
 }
 
@@ -142,21 +164,7 @@ impl<'a> Attempt<'a> {
     }
 
     fn path(&self, given: Option<&Template>) -> Result<String> {
-        let Some(given) = given else {
-            let path = self.scope.event()["path"].as_str().map(str::to_owned);
-            return path.ok_or_else(|| {
-                Error::invalid(
-                    "the step needs a path because this execution was not triggered by a file",
-                )
-            });
-        };
-        // The path may come from a command's output, which ends in a line break.
-        Ok(
-            match given.text(self.scope)?.trim_end_matches(['\r', '\n']) {
-                path if path.starts_with('/') => path.to_owned(),
-                path => join(&self.workflow.directory, path.trim_start_matches("./")),
-            },
-        )
+        path_in(given, self.workflow, self.scope)
     }
 
     fn texts(&self, templates: &[Template]) -> Result<Vec<String>> {
@@ -204,16 +212,22 @@ impl<'a> Attempt<'a> {
     }
 
     async fn put(&self, path: String, content: Bytes, append: bool, output: &Value) -> Result<()> {
+        let approved = Box::pin(self.prepare_write(normal(&path))).await?;
+        let (precondition, remote) = unchanged(approved.as_ref())?;
         let files = self.finishing(output)?;
-        let options = ask!(WriteOptions { parents: true });
+        let options = ask!(WriteOptions {
+            parents: true,
+            precondition
+        });
         let here = match append {
             true => files.append(&path, content.clone(), options).boxed(),
             false => files.write(&path, content.clone(), options).boxed(),
         };
-        self.change(&[&path], here, &|| {
+        let request = || {
             let (path, content) = (path.clone(), content.clone());
             let options = nexus_api::WriteOptions {
                 parents: true,
+                precondition: remote.clone(),
                 ..Default::default()
             };
             match append {
@@ -228,17 +242,21 @@ impl<'a> Attempt<'a> {
                     options,
                 }),
             }
-        })
-        .await
+        };
+        let etag = self.change(&[&path], here, &request).await?;
+        if approved.is_some() {
+            self.approve_written(normal(&path), etag, output).await?;
+        }
+        Ok(())
     }
 
-    /// Makes a change in this zone or, if it meets a mount, through the router.
+    /// Makes a change in this zone or, if it meets a mount, through the router. Returns the new etag.
     async fn change(
         &self,
         paths: &[&String],
         here: BoxFuture<'_, Result<Changed>>,
         request: &MakeRequest<'_>,
-    ) -> Result<()> {
+    ) -> Result<Option<String>> {
         let mut crosses = false;
         for path in paths {
             crosses |= self.crosses(path).await?;
@@ -246,11 +264,13 @@ impl<'a> Attempt<'a> {
         if !crosses {
             match here.await {
                 Err(why) if why.fact(ZONE_MOUNT).is_some() => {}
-                changed => return changed.map(drop),
+                changed => return changed.map(|it| Some(it.stat?.etag?.to_string())),
             }
         }
         self.check_below(paths[0]).await?;
-        self.across(request).await.map(drop)
+        let mut answer = self.across(request).await?;
+        let changed = answer.get_mut::<nexus_api::Changed>();
+        Ok(changed.and_then(|it| it.stat.take()?.etag))
     }
 
     /// Sends a request across mounts. Another zone's commit cannot record the step, so the step's
@@ -294,9 +314,11 @@ impl<'a> Attempt<'a> {
     async fn rename(&self, moved: &step::Move) -> Result<Value> {
         let (from, to, options) = self.transfer(moved)?;
         let output = json!({ "path": to });
-        let files = self.finishing(&output)?;
+        let if_match = Box::pin(self.prepare_transfer(&from, &to, true)).await?;
+        let files = self.finishing(&output)?.if_matches(&from, if_match.clone());
         let request = || {
             AnyRequest::new(ask!(Rename {
+                if_match: if_match.clone(),
                 from: from.clone(),
                 to: to.clone(),
                 replace: options.replace,
@@ -311,9 +333,11 @@ impl<'a> Attempt<'a> {
     async fn copy(&self, copy: &step::CopyTo) -> Result<Value> {
         let (from, to, options) = self.transfer(copy)?;
         let output = json!({ "path": to, "source": from });
-        let files = self.finishing(&output)?;
+        let if_match = Box::pin(self.prepare_transfer(&from, &to, false)).await?;
+        let files = self.finishing(&output)?.if_matches(&from, if_match.clone());
         let request = || {
             AnyRequest::new(ask!(Copy {
+                if_match: if_match.clone(),
                 from: from.clone(),
                 to: to.clone(),
                 replace: options.replace,
@@ -350,10 +374,13 @@ impl<'a> Attempt<'a> {
             recursive: delete.recursive,
             ..RemoveOptions::default()
         };
-        let files = self.finishing(&output)?;
+        let approved = self.release(&path).await?;
+        let etag = approved.get(normal(&path)).and_then(Fingerprint::etag);
+        let files = self.finishing(&output)?.expecting(approved.clone());
         let request = || {
             AnyRequest::new(ask!(Remove {
                 path: path.clone(),
+                if_match: etag.map(str::to_owned),
                 recursive: delete.recursive
             }))
         };
@@ -395,7 +422,8 @@ impl<'a> Attempt<'a> {
             self.texts(&tag.remove)?,
         );
         let output = json!({ "path": path });
-        let files = self.finishing(&output)?;
+        let approved = self.check_approved(&path).await?;
+        let files = self.finishing(&output)?.expecting(approved);
         let request = || {
             AnyRequest::new(ask!(SetTags {
                 path: path.clone(),
@@ -412,6 +440,7 @@ impl<'a> Attempt<'a> {
 
     async fn parse(&self, parse: &step::Parse) -> Result<Value> {
         let path = self.path(parse.path.as_ref())?;
+        let approved = self.check_approved(&path).await?;
         let request = ask!(ReadText { path: path.clone() });
         // Erasure uses the source to find the executions that read a file.
         let (read, source): (FileText, _) = if self.crosses(&path).await? {
@@ -425,6 +454,7 @@ impl<'a> Attempt<'a> {
             let read = self.knowledge()?.text(&self.files, request).await?;
             (read, self.files.locate(&path, At::Latest).await?.0)
         };
+        self.check_untouched(&approved).await?;
         let (text, truncated) = self.cut(&read.text, TEXT_BYTES_MAX);
         let mut output = json!({ "text": text, "truncated": truncated, "format": read.format, "source": source });
         if let Some(to) = &parse.to {

@@ -1,15 +1,17 @@
 //! The API operations that list and decide approvals, and the rules for who may do so.
 
-use nexus_api::{Approval, ApprovalPage, DecideApproval, ListApprovals};
-use nexus_fs::Session;
+use nexus_api::{Approval, ApprovalFile, ApprovalPage, DecideApproval, ListApprovals};
+use nexus_fs::{Fingerprints, Session};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::PrincipalKind;
 
+use super::approved::fingerprint;
 use super::engine::EngineCommand;
 use super::run::{APPROVALS, ApprovalRequest, Decision, Run};
 use super::{Workflows, names, sources};
 use crate::context::{ListReader, administers, check_may_change, page_size};
+use crate::tree::Question;
 
 const COMMENT_BYTES_MAX: usize = 1_000;
 /// A page ends early after this many executions have been examined.
@@ -31,7 +33,8 @@ impl Workflows {
             .next::<()>(approvals.len() == size || examined == EXAMINED_MAX)
             .await?
         {
-            approvals.extend(self.approval_for(files, groups, id).await?);
+            let found = self.approval_for(files, groups, id).await?;
+            approvals.extend(found.map(|(approval, _)| approval));
             examined += 1;
         }
         Ok(ApprovalPage {
@@ -61,12 +64,13 @@ impl Workflows {
             )
         })?;
         let approval = self.approval_for(files, groups, run).await?;
-        let approval = approval
-            .filter(|it| it.id == ask.id)
+        let (approval, contents) = approval
+            .filter(|(it, _)| it.id == ask.id)
             .ok_or_else(|| ApprovalRequest::missing(&ask.id))?;
         // A halted workflow would fail at its next step.
         if let Some(enabled) = self.catalog.get(&approval.workflow).filter(|_| ask.approve) {
-            enabled.files(&self.context).await?;
+            let owner = enabled.files(&self.context).await?.distrusting_links();
+            self.check_unchanged(&owner, &approval, &contents).await?;
         }
         let (approves, actor) = (ask.approve, files.context().principal.actor());
         let decision = Decision {
@@ -84,6 +88,28 @@ impl Workflows {
             "an approval was decided"
         );
         Ok(approval)
+    }
+
+    /// Also refuses a change that was reverted, because the person may have read the file meanwhile.
+    async fn check_unchanged(
+        &self,
+        owner: &Session,
+        approval: &Approval,
+        contents: &Fingerprints,
+    ) -> Result<()> {
+        for (path, asked) in contents {
+            if fingerprint(&self.context, owner, path).await? != *asked {
+                let error = Error::conflict(
+                    "a file has changed since this approval was requested; reject it, and retry \
+                     the execution to be asked about the new content",
+                );
+                return Err(match approval.files.iter().any(|it| it.path == *path) {
+                    true => error.with("path", path),
+                    false => error,
+                });
+            }
+        }
+        Ok(())
     }
 
     fn check_is_person(&self, files: &Session) -> Result<()> {
@@ -114,7 +140,7 @@ impl Workflows {
         files: &Session,
         groups: &[String],
         id: u64,
-    ) -> Result<Option<Approval>> {
+    ) -> Result<Option<(Approval, Fingerprints)>> {
         let (journal, actor) = (
             self.context.zone.journal(),
             files.context().principal.actor(),
@@ -146,7 +172,23 @@ impl Workflows {
         }
         let may = administers(files).await
             || is_named && sources::may_read_all(files, &self.context, id, &run).await?;
-        Ok(may.then_some(Approval {
+        if !may {
+            return Ok(None);
+        }
+        let mut shown = Vec::new();
+        for (path, content) in &request.files {
+            if self
+                .context
+                .ask(files, path, Question::MayRead)
+                .await
+                .is_ok()
+            {
+                let (path, etag) = (path.clone(), content.etag().map(str::to_owned));
+                shown.push(ApprovalFile { path, etag });
+            }
+        }
+        let approval = Approval {
+            files: shown,
             id: request.id,
             run: id,
             workflow: run.workflow,
@@ -155,6 +197,7 @@ impl Workflows {
             approvers: request.question.approvers,
             requested: Timestamp(request.requested),
             expires: Timestamp(request.expires),
-        }))
+        };
+        Ok(Some((approval, request.files)))
     }
 }

@@ -66,8 +66,11 @@ impl Attempt<'_> {
         })?;
         let script = script(&run.script, self.pairs(&run.env)?);
         let _turn = self.files.tenant().scope(COMMANDS.acquire(1)).await;
+        let approved = self.check_approved("/").await?;
         let ran = sandbox.run(&self.files, directory, script, timeout).await?;
         self.check(&ran, timeout)?;
+        self.check_untouched(&approved).await?;
+        self.approve_fork(&ran.fork).await?;
         let [(stdout, more), (stderr, more_errors)] =
             [&ran.stdout, &ran.stderr].map(|text| self.cut(text, TEXT_BYTES_MAX / 2));
         let output =

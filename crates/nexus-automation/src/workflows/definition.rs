@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::tz::TimeZone;
 use nexus_fs::{Change, ChangeKind, FEED_PATTERNS_MAX, PathPattern, Record, Session};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::reviews::ProposedPath;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -14,7 +15,9 @@ use super::schedule::{Missed, NamedTimeZone, Pattern, Schedule, Times};
 use super::step::{Action, Step, with_inner};
 use super::template::{Data, Template};
 use crate::context::ZoneContext;
+use crate::event::Kinds;
 use crate::mounts::Scope;
+use crate::proposals::Interest;
 use crate::yaml::{self, YamlDuration, unknown};
 
 pub(super) const FOLDER: &str = "/.nexus/workflows/";
@@ -107,7 +110,7 @@ pub(super) struct Files {
     #[serde(default, deserialize_with = "yaml::texts")]
     ignore: Vec<String>,
     #[serde(default, deserialize_with = "yaml::kinds")]
-    kinds: Vec<ChangeKind>,
+    kinds: Kinds,
     actor: Option<String>,
     /// Starts one execution for all changes, after no change has occurred for this long.
     pub debounce: Option<YamlDuration>,
@@ -369,12 +372,7 @@ impl Definition {
 
     pub(super) fn reacts_to(&self, record: &Record, kind: ChangeKind) -> bool {
         let files = &self.source.on.files;
-        let kinds = if files.kinds.is_empty() {
-            &ARRIVALS[..]
-        } else {
-            &files.kinds
-        };
-        kinds.contains(&kind)
+        files.kinds.includes(kind, &ARRIVALS)
             && !crate::event::is_split(record)
             && files
                 .actor
@@ -384,6 +382,28 @@ impl Definition {
 
     pub(super) fn is_started_by(&self, record: &Record, change: &Change) -> bool {
         self.reacts_to(record, change.kind) && self.watches_path(&change.path)
+    }
+
+    pub(super) fn awaits_proposals(&self) -> bool {
+        !self.source.on.files.kinds.proposals.is_empty()
+    }
+
+    /// Builds the `event` object for the commit of a proposal's review, if it triggers the workflow.
+    pub(super) async fn event_of_review(
+        &self,
+        context: &ZoneContext,
+        files: &Session,
+        record: &Record,
+    ) -> Result<Option<Value>> {
+        let selects = |it: &ProposedPath| {
+            self.watches_path(&it.path) || it.is_tree && self.may_watch_below(&it.path)
+        };
+        let interest = Interest {
+            kinds: &self.source.on.files.kinds,
+            actor: self.source.on.files.actor.as_deref(),
+            selects: &selects,
+        };
+        interest.event(context, files, record).await
     }
 
     /// Builds the `event` object that expressions see for a change. Its `restricted` field is true

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::Workflows;
 use super::actions::Attempt;
+use super::approved::Changes;
 use super::arrivals::{Arrivals, Logged};
 use super::definition::Definition;
 use super::run::{Finished, Run};
@@ -120,6 +121,7 @@ impl DryRun<'_> {
         let finished = Finished {
             place: self.steps.len(),
             item: None,
+            approved: Changes::new(),
             state,
             ended: self.context.now(),
             output,
@@ -131,7 +133,7 @@ impl DryRun<'_> {
 
 /// Renders the parameters of a step that is not performed. A template that cannot be rendered yet
 /// is left unchanged.
-fn planned(action: &Action, scope: &Scope) -> Result<Value> {
+pub(super) fn planned(action: &Action, scope: &Scope) -> Result<Value> {
     map_texts(&json!(action), &|text| {
         let filled = Template::try_from(text.to_owned())
             .ok()

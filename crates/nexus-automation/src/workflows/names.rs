@@ -34,6 +34,7 @@ const OF_A_CHANGE: [&str; 16] = [
     "session",
 ];
 const OF_A_BURST: [&str; 3] = ["count", "first_revision", "paths"];
+const OF_A_REVIEW: [&str; 2] = ["proposal", "paths"];
 
 /// Rejects names that can never be defined, and returns warnings for names that may be undefined.
 /// The fields of `event` depend on the trigger, so they only cause warnings.
@@ -216,7 +217,9 @@ impl ExpressionSite<'_> {
         };
         let is_burst = trigger == "files" && files.debounce.or(files.settle).is_some();
         let of_burst: &[&str] = if is_burst { &OF_A_BURST } else { &[] };
-        [fields, of_burst, &["kind"]].concat()
+        let is_review = trigger == "files" && self.workflow.awaits_proposals();
+        let of_review: &[&str] = if is_review { &OF_A_REVIEW } else { &[] };
+        [fields, of_burst, of_review, &["kind"]].concat()
     }
 }
 

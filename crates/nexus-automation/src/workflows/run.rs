@@ -16,15 +16,17 @@
 //! workflows/walks/HASH     how far a workflow has read a directory that arrived
 //! ```
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_api::{RunFailure, RunState, RunStep, StepState, WorkflowRun};
-use nexus_fs::ProgressRecords;
+use nexus_fs::{Fingerprints, ProgressRecords};
 use nexus_kernel::{Error, Result, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::approved::Changes;
 use super::definition::Definition;
 use super::purged::{self, Origin};
 use super::template::{Event, Scope};
@@ -117,6 +119,9 @@ pub(super) struct Question {
     pub item: Option<String>,
     pub message: String,
     pub approvers: Vec<String>,
+    /// The paths that the steps after the approval use.
+    #[serde(default)]
+    pub paths: BTreeSet<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -125,6 +130,9 @@ pub(super) struct ApprovalRequest {
     /// even after a backup was restored.
     pub id: String,
     pub question: Question,
+    /// The contents that the question is about.
+    #[serde(default)]
+    pub files: Fingerprints,
     pub requested: i64,
     pub expires: i64,
     pub decision: Option<Decision>,
@@ -191,6 +199,9 @@ pub(super) struct Finished {
     /// Inside a `for_each`, the hash of the item for which the step was performed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub item: Option<String>,
+    /// How the step changed the set of approved paths.
+    #[serde(default, skip_serializing_if = "Changes::is_empty")]
+    pub approved: Changes,
 }
 
 impl Run {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_api::StepState;
-use nexus_fs::ProgressEdits;
+use nexus_fs::{Fingerprints, ProgressEdits};
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_resources::memory;
 use parking_lot::Mutex;
@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use tracing::Instrument;
 
 use super::actions::Attempt;
+use super::approved::Approved;
 use super::bodies;
 use super::catalog::{Catalog, Enabled};
 use super::command::Sandbox;
@@ -27,6 +28,7 @@ use crate::sites::{check_not_confined, unapproved_workflow};
 
 mod execution;
 mod outward;
+mod subject;
 
 use execution::Execution;
 pub(crate) use outward::OutwardSteps;
@@ -65,7 +67,7 @@ pub(super) enum Outcome {
         again_after: Option<Duration>,
     },
     /// The execution waits for a person, for at most this long.
-    Asks(Question, Duration),
+    Asks(Question, Fingerprints, Duration),
     /// Reading or writing the execution record failed. This does not count as a failure of the
     /// execution.
     Broken(Error),
@@ -177,6 +179,7 @@ pub(super) struct Entry<'a> {
     /// this execution.
     pub key: String,
     pub mask: &'a Mask,
+    pub approved: Approved,
     place: usize,
     item: Option<String>,
     /// The number of bytes that earlier steps have left of the execution's output limit.
@@ -188,6 +191,7 @@ impl Entry<'_> {
         let value = encode(&Finished {
             place: self.place,
             item: self.item.clone(),
+            approved: self.approved.changes.lock().clone(),
             state,
             ended: now,
             output: self.mask.stored(output)?,
@@ -295,6 +299,17 @@ impl Runner {
     ) -> Result<(StepState, Value)> {
         let workflow = &enabled.definition;
         let files = self.context.files_of(&enabled.how.owner)?;
+        // These steps may have another program act on any of the approved files.
+        if matches!(
+            step.action,
+            Action::Http(_) | Action::Mcp(_) | Action::Task(_)
+        ) {
+            let attempt = Attempt {
+                recorded: Some((self, entry)),
+                ..Attempt::unrecorded(&self.context, workflow, &files, scope)
+            };
+            Box::pin(attempt.check_approved("/")).await?;
+        }
         if step.is_outward() && enabled.how.needs_approval(&self.context) {
             let output = Box::pin(self.delegate(enabled, step, scope, entry)).await?;
             return Ok((StepState::Done, output));
@@ -343,13 +358,13 @@ impl Runner {
         Ok(value)
     }
 
-    /// Returns a step's output from the execution record, storing it first unless the step's own
+    /// Returns a step's entry in the execution record, storing it first unless the step's own
     /// commit already did. Such a commit counts as success even if the attempt failed afterwards.
     async fn note(
         &self,
         entry: &Entry<'_>,
         attempt: Result<(StepState, Value)>,
-    ) -> Result<Result<Value>> {
+    ) -> Result<Result<Finished>> {
         let journal = self.context.zone.journal();
         let value = match journal.get(&entry.name).await? {
             Some(value) => value,
@@ -363,6 +378,6 @@ impl Runner {
                 Err(failed) => return Ok(Err(failed)),
             },
         };
-        Ok(Ok(decode::<Finished>(&value)?.output))
+        decode(&value).map(Ok)
     }
 }

@@ -62,9 +62,10 @@ fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
     if let Some(revision) = run.event["revision"].as_u64() {
         let gathered = run.event["paths"].as_array().into_iter().flatten();
         // The revision belongs to one zone, which may have moved, and a burst may have paths of several.
+        let is_of_own_zone = !run.event["mount"].is_string() && run.event["proposal"].is_null();
         let time = run.event["time"].as_str().and_then(|it| it.parse().ok());
         let at = match time.filter(|_| run.event["count"].as_u64() <= Some(1)) {
-            _ if !run.event["mount"].is_string() => At::Revision(Revision(revision)),
+            _ if is_of_own_zone => At::Revision(Revision(revision)),
             Some(time) => time,
             None => At::Time(Timestamp(run.queued)),
         };

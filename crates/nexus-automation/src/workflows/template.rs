@@ -86,6 +86,11 @@ impl Scope {
         }
     }
 
+    /// Returns the same variables with fresh fuel.
+    pub(super) fn copy(&self) -> Self {
+        Self::new(Arc::clone(&self.event), self.values.clone())
+    }
+
     pub(super) fn event(&self) -> &Value {
         &self.event.json
     }

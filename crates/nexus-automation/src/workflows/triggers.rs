@@ -60,6 +60,13 @@ fn is_concerned(enabled: &Enabled, logged: Logged<'_>) -> bool {
         && change.is_some_and(|change| fork_of(&change.path).is_none())
 }
 
+/// Returns whether a commit is the event of a proposal, and could trigger a workflow.
+fn awaits(enabled: &Enabled, record: &Record) -> bool {
+    !record.service_rows.is_empty()
+        && record.revision.0 > enabled.how.since.0
+        && enabled.definition.awaits_proposals()
+}
+
 /// Returns whether a change is a move that could trigger a workflow as a deletion, which is how a
 /// move to a hidden path appears.
 fn may_seem_deleted(workflow: &Definition, logged: Logged<'_>) -> bool {
@@ -278,22 +285,26 @@ impl Triggers {
             return Ok(None);
         };
         let (position, mut runs) = (item.position().into(), Vec::new());
-        let Some(logged) = item.change() else {
+        let (Some(record), logged) = (item.record(), item.change()) else {
             return Ok(Some((position, runs)));
         };
         for enabled in &self.watching {
-            if !is_concerned(enabled, logged) {
+            if !logged.map_or_else(|| awaits(enabled, record), |it| is_concerned(enabled, it)) {
                 continue;
             }
+            let is_tree = logged.is_some_and(|it| it.tree(&enabled.definition).is_some());
             if let Some(backlog) = self.backlogs.get_mut(&enabled.how.id) {
                 backlog.last = position;
-            } else if has_room(enabled, open) && logged.tree(&enabled.definition).is_none() {
-                runs.extend(self.of_logged(enabled, logged).await?);
+            } else if has_room(enabled, open) && !is_tree {
+                runs.extend(match logged {
+                    Some(logged) => self.of_logged(enabled, logged).await?,
+                    None => self.of_review(enabled, record).await?,
+                });
             } else {
                 let backlog = Backlog {
                     after: before,
                     last: position,
-                    time: logged.record.time.0,
+                    time: record.time.0,
                     walk: None,
                 };
                 self.backlogs.insert(enabled.how.id.clone(), backlog);
@@ -336,6 +347,17 @@ impl Triggers {
             Some(event) => self.of_change(enabled, record, event).await,
             None => Ok(None),
         }
+    }
+
+    async fn of_review(&self, enabled: &Enabled, record: &Record) -> Result<Option<Run>> {
+        let (context, workflow) = (&self.context, &enabled.definition);
+        let Ok(files) = enabled.files(context).await else {
+            return Ok(None);
+        };
+        let event = workflow.event_of_review(context, &files, record).await?;
+        event
+            .map(|event| enabled.run(event, None, context.now()))
+            .transpose()
     }
 
     async fn of_change(

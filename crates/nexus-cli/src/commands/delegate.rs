@@ -4,7 +4,7 @@ use clap::Args;
 use nexus_api::{Delegate as AskDelegate, ListDelegations, ask};
 use nexus_client::{Client, Error, Result, Rights};
 
-use super::keys::{line, show_secret};
+use super::keys::{PROPOSE, line_among, proposing_keys, show_secret};
 use crate::app::App;
 use crate::location::RemotePath;
 
@@ -24,8 +24,8 @@ pub struct Delegate {
     /// A name for the agent
     #[arg(required_unless_present = "list", conflicts_with = "list")]
     agent: Option<String>,
-    /// The access to grant
-    #[arg(required_unless_present = "list", value_parser = ["read", "write"])]
+    /// The access to grant; with propose, the agent's changes wait until a person accepts them
+    #[arg(required_unless_present = "list", value_parser = ["read", PROPOSE, "write"])]
     action: Option<String>,
     /// The file or directory that the agent may access
     #[arg(required_unless_present = "list")]
@@ -47,8 +47,10 @@ impl Delegate {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let (Some(agent), Some(action), Some(path)) = (self.agent, self.action, self.path) else {
+            let proposing = proposing_keys(&client).await?;
             for key in client.call(ListDelegations::default()).await?.keys {
-                app.out.show_value(&key, |style| line(&key, style))?;
+                app.out
+                    .show_value(&key, |style| line_among(&proposing, &key, style))?;
             }
             return Ok(());
         };
@@ -57,11 +59,13 @@ impl Delegate {
         } else {
             Rights::ReadOnly
         };
+        let propose = action == PROPOSE;
         let until = app.moment(&self.until).await?;
         let made = client
             .call(ask!(AskDelegate {
                 agent,
                 rights,
+                propose,
                 path: path.to_string(),
                 until
             }))

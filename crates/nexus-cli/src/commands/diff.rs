@@ -1,6 +1,7 @@
 //! `nexus diff`: compares two files or two directory trees.
 
 use clap::Args;
+use clap::builder::ArgPredicate;
 use nexus_client::{At, Client, DiffMode, Error, FileDiff, FileKind, Result, VersionAt};
 use serde_json::{Value, json};
 
@@ -9,8 +10,10 @@ use crate::exit::Exit;
 use crate::format::printable;
 use crate::location::{PastPath, if_found};
 use crate::points;
+use crate::readable_diff;
 use crate::style::{Paint, Style};
 
+mod session;
 mod tree;
 mod words;
 
@@ -20,6 +23,12 @@ For a directory, each change is marked A (added), D (removed), M (modified) or R
 directory that was added or removed is shown as one line, unless you give --expand, --stat or
 --patch.
 
+--session shows only what that session changed, at or below PATH if you give one. A file that others
+saved in between has several diffs: one for each series of the session's own saves.
+
+Documents are compared by their text, and spreadsheets and notebooks by cell. In a pipe, such a
+comparison is written as comments, and a notebook as a patch of its JSON, unless you give --readable.
+
 Examples:
   nexus diff /a.txt                    Show the last change to a file
   nexus diff /a.txt v2 v4              Compare two versions
@@ -27,9 +36,15 @@ Examples:
   nexus diff /project 42               List the changes in a directory since revision 42
   nexus diff /project@{monday} --stat  Count the changed lines since a snapshot
   nexus diff /project 42 50 -p         Show the changes between two revisions as a patch
+  nexus diff --session task-17         Show the changes of one session
   nexus diff /main@{42} /fork          Compare two directories")]
 pub struct Diff {
     /// The file or directory; write PATH@{POINT} for its state at an earlier point
+    #[arg(
+        required = false,
+        required_unless_present = "session",
+        default_value_if("session", ArgPredicate::IsPresent, "/")
+    )]
     path: PastPath,
     /// The old side: a version (v2), a revision (42), a time or a snapshot; or another PATH to
     /// compare with [default for a file: its previous version]
@@ -37,6 +52,9 @@ pub struct Diff {
     from: Option<String>,
     /// The new side: a version, a revision, a time or a snapshot [default: the current state]
     to: Option<String>,
+    /// Show only the changes that this session made
+    #[arg(long, conflicts_with_all = ["from", "to", "expand"])]
+    session: Option<String>,
     /// Count the lines that were added and removed
     #[arg(long, conflicts_with_all = ["name_status", "word", "patch"])]
     stat: bool,
@@ -49,6 +67,9 @@ pub struct Diff {
     /// For a directory, also show the differences within each file
     #[arg(short, long)]
     patch: bool,
+    /// Compare documents and notebooks as on a terminal, although the output is then no patch
+    #[arg(long)]
+    readable: bool,
     /// List the contents of directories that were added or removed
     #[arg(long)]
     expand: bool,
@@ -79,10 +100,12 @@ impl Diff {
             path,
             from: Some(from),
             to,
+            session: None,
             stat: false,
             name_status: false,
             word: false,
             patch: false,
+            readable: false,
             expand: false,
             exit_code: false,
         }
@@ -99,6 +122,12 @@ impl Diff {
     pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         self.path.resolve(&client, At::latest()).await?;
+        if let Some(name) = &self.session {
+            if session::show(&self, app, &client, name).await? && self.exit_code {
+                app.exit = Exit::Failure;
+            }
+            return Ok(());
+        }
         let mut other = self.other();
         if let Some(other) = &mut other {
             other.resolve(&client, At::latest()).await?;
@@ -202,9 +231,39 @@ impl Diff {
             let line = stat_line(&sides.new.path, &diff, app.out.style());
             app.out.line(&line)?;
         } else {
-            show_text(app, &diff, self.mode())?;
+            self.show_text(app, &sides.new.path, &diff)?;
         }
         Ok(diff.differs)
+    }
+
+    /// Prints a diff. A terminal gets it escaped and coloured; a pipe or a file gets the exact bytes,
+    /// for programs such as `patch`.
+    fn show_text(&self, app: &mut App, path: &str, diff: &FileDiff) -> Result<()> {
+        let style = app.out.style();
+        let is_for_people = self.word || self.readable || app.out.is_live();
+        let shown = |text: &str| match self.word {
+            true => words::shown(text, style),
+            false => style.diff(text),
+        };
+        match &diff.readable {
+            Some(readable) if is_for_people => {
+                let path = printable(path);
+                let (names, notes) = (format!("--- {path}\n+++ {path}\n"), &readable.notes);
+                app.out
+                    .line(&(readable_diff::notes(notes) + &shown(&(names + &readable.text))))
+            }
+            Some(readable) if diff.binary.is_some() => {
+                let comments = readable_diff::comments(&readable.notes, &readable.text);
+                let text = match diff.text.as_str() {
+                    "" => format!("# {}\n{comments}", printable(path)),
+                    line => format!("{line}{comments}"),
+                };
+                app.out.bytes(text.as_bytes())
+            }
+            _ if diff.text.is_empty() => Ok(()),
+            _ if self.word || app.out.is_live() => app.out.line(&shown(&diff.text)),
+            _ => app.out.bytes(diff.text.as_bytes()),
+        }
     }
 }
 
@@ -212,20 +271,6 @@ async fn compare(client: &Client, sides: &Sides, mode: DiffMode) -> Result<FileD
     let Sides { old, new } = sides;
     let (old, new) = ((&*old.path, old.at.clone()), (&*new.path, new.at.clone()));
     client.diff_files(old, new, mode).await
-}
-
-/// Prints a diff. A terminal gets it escaped and coloured; a pipe or a file gets the exact bytes,
-/// for programs such as `patch`.
-fn show_text(app: &mut App, diff: &FileDiff, mode: DiffMode) -> Result<()> {
-    let style = app.out.style();
-    match mode {
-        DiffMode::Words => match words::shown(&diff.text, style).as_str() {
-            "" => Ok(()),
-            text => app.out.line(text),
-        },
-        _ if app.out.is_live() && !diff.text.is_empty() => app.out.line(&style.diff(&diff.text)),
-        _ => app.out.bytes(diff.text.as_bytes()),
-    }
 }
 
 fn letter(diff: &FileDiff) -> char {
@@ -236,12 +281,19 @@ fn letter(diff: &FileDiff) -> char {
     }
 }
 
+/// Returns the numbers of added and removed lines, or `None` if only bytes were found to differ.
+fn changed_lines(diff: &FileDiff) -> Option<(u64, u64)> {
+    let readable = diff.readable.as_ref().map(|it| (it.added, it.removed));
+    let exact = diff.binary.is_none().then_some((diff.added, diff.removed));
+    readable.filter(|lines| *lines != (0, 0)).or(exact)
+}
+
 /// Formats the `--stat` line of one file.
 fn stat_line(path: &str, diff: &FileDiff, style: Style) -> String {
     let path = style.paint(Paint::Path, &printable(path));
-    if diff.binary.is_none() {
-        let added = style.paint(Paint::Added, &format!("+{}", diff.added));
-        let removed = style.paint(Paint::Removed, &format!("-{}", diff.removed));
+    if let Some((added, removed)) = changed_lines(diff) {
+        let added = style.paint(Paint::Added, &format!("+{added}"));
+        let removed = style.paint(Paint::Removed, &format!("-{removed}"));
         return format!("{path} | {added} {removed}");
     }
     let size = |stat: &Option<nexus_client::Stat>| stat.as_ref().map_or(0, |stat| stat.size);
@@ -262,6 +314,9 @@ fn file_json(sides: &Sides, diff: &FileDiff) -> Value {
     });
     if sides.old.path != sides.new.path {
         value["old_path"] = json!(sides.old.path);
+    }
+    if let Some(readable) = &diff.readable {
+        value["readable"] = json!(readable);
     }
     if let Some(binary) = &diff.binary {
         value["binary"] = json!({
@@ -287,6 +342,15 @@ async fn previous(client: &Client, path: &str) -> Result<VersionAt> {
         .last()
         .map(|version| VersionAt::Version(version.version));
     Ok(before.unwrap_or(VersionAt::At(At::latest())))
+}
+
+/// Prints a diff that another command has received, for a person to read.
+pub(super) fn show_readably(app: &mut App, path: &str, diff: &FileDiff) -> Result<()> {
+    let options = Diff {
+        readable: true,
+        ..Diff::between(path, String::new(), None)
+    };
+    options.show_text(app, path, diff)
 }
 
 fn no_point(path: &str) -> Error {

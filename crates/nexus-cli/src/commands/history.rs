@@ -203,8 +203,10 @@ fn line(save: &Save, style: Style) -> String {
         .map_or_else(|| "-".to_owned(), |it| format!("v{it}"));
     let number = style.paint(Paint::Strong, &format!("{number:<5}"));
     let etag = save.etag.get(..15).unwrap_or(&save.etag);
+    let merger = save.merged_by.as_deref().map(format::printable);
+    let merger = merger.map_or_else(String::new, |it| format!("  merged by {it}"));
     format!(
-        "{mark}{number} {}  {:>9}  r{:<8} {:<16} {etag}",
+        "{mark}{number} {}  {:>9}  r{:<8} {:<16} {etag}{merger}",
         style.time(save.created),
         format::size(save.size),
         save.revision.0,

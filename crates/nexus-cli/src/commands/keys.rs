@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
-use nexus_api::{CreateKey, ask};
+use nexus_api::{CreateKey, ListProposingKeys, ask};
 use nexus_client::{At, Client, Error, Key, KeyUpdate, Kind, PrincipalKind, Rate, Result, Rights};
 
 use crate::app::App;
@@ -14,6 +14,9 @@ use crate::json;
 use crate::location::{RemotePath, if_found};
 use crate::report::note;
 use crate::style::{Paint, Style};
+
+/// How the command line names the rights of a read-only key that can propose changes.
+pub(super) const PROPOSE: &str = "propose";
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -55,9 +58,9 @@ enum Action {
 struct Create {
     /// A name for the key
     name: String,
-    /// The rights of the key
-    #[arg(long, value_parser = rights())]
-    rights: Rights,
+    /// The rights of the key; with propose, its changes wait until a person accepts them
+    #[arg(long, value_parser = ["read-only", PROPOSE, "read-write", "admin"])]
+    rights: String,
     /// The user or agent that the key identifies [default: the key's name]
     #[arg(long, value_name = "ID")]
     id: Option<String>,
@@ -115,7 +118,11 @@ impl Keys {
             Action::Create(create) => create.run(app).await,
             Action::Update(update) => update.run(app).await,
             Action::Limit(limit) => limit.run(app).await,
-            Action::List => app.out.show_stream(client.keys(), line).await,
+            Action::List => {
+                let proposing = proposing_keys(&client).await?;
+                let line = |key: &Key, style| line_among(&proposing, key, style);
+                app.out.show_stream(client.keys(), line).await
+            }
             Action::Revoke { key_ids } => {
                 for key_id in key_ids {
                     let key = revoke(&client, &key_id).await?;
@@ -131,6 +138,7 @@ impl Create {
     async fn run(self, app: &mut App) -> Result<()> {
         let expires = app.optional_moment(self.expires.as_deref()).await?;
         let prefixes: Vec<_> = self.prefix.iter().map(ToString::to_string).collect();
+        let propose = self.rights == PROPOSE;
         let create = ask!(CreateKey {
             id: self.id.unwrap_or_else(|| self.name.clone()),
             name: self.name,
@@ -139,7 +147,12 @@ impl Create {
             } else {
                 PrincipalKind::User
             },
-            rights: self.rights,
+            rights: if propose {
+                Rights::ReadOnly
+            } else {
+                self.rights.parse::<Rights>()?
+            },
+            propose,
             prefix: prefixes.first().cloned(),
             other_prefixes: prefixes.iter().skip(1).cloned().collect(),
             expires,
@@ -191,6 +204,14 @@ impl Limit {
         });
         let key = app.client().await?.limit_key(&self.key_id, rate).await?;
         app.out.show_value(&key, |style| line(&key, style))
+    }
+}
+
+/// Returns the ids of the proposing keys that the caller may know of. An earlier release has none.
+pub(super) async fn proposing_keys(client: &Client) -> Result<Vec<String>> {
+    match client.call(ListProposingKeys::default()).await {
+        Err(error) if error.kind() == Kind::Unsupported => Ok(Vec::new()),
+        listed => Ok(listed?.key_ids),
     }
 }
 
@@ -271,12 +292,21 @@ pub(super) fn reach(prefix: Option<&str>, others: &[String]) -> String {
 }
 
 pub(super) fn line(key: &Key, style: Style) -> String {
+    line_among(&[], key, style)
+}
+
+/// Describes a key that may be one of the `proposing` ones.
+pub(super) fn line_among(proposing: &[String], key: &Key, style: Style) -> String {
+    let rights = match proposing.contains(&key.key_id) {
+        true => PROPOSE,
+        false => key.rights.as_str(),
+    };
     let principal = format!("{}:{}", key.kind.as_str(), key.id);
     let mut line = format!(
         "{}  {:<16} {principal:<20} {:<10} {}",
         key.key_id,
         format::printable(&key.name),
-        key.rights.as_str(),
+        rights,
         reach(key.prefix.as_deref(), &key.other_prefixes),
     );
     if let Some(by) = &key.delegated_by {

@@ -166,6 +166,12 @@ pub(super) fn text(record: &Record, style: Style) -> String {
             head += &format!("  {name} {}", format::printable(value));
         }
     }
+    if !record.authors.is_empty() {
+        head += &format!(
+            "  work of {}",
+            format::printable(&record.authors.join(", "))
+        );
+    }
     for row in &record.service_rows {
         let what = if row.removed { "removed" } else { "written" };
         head += &format!("\n  {what:<17} {}", format::printable(&row.name));

@@ -20,10 +20,16 @@ impl Whoami {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let identity = client.whoami().await?;
+        let mut rights = identity.rights.as_str();
+        if let (nexus_client::Rights::ReadOnly, Some(id)) = (identity.rights, &identity.key_id)
+            && super::keys::proposing_keys(&client).await?.contains(id)
+        {
+            rights = super::keys::PROPOSE;
+        }
         app.out.show_value(&identity, |_| {
             let (kind, id) = (identity.kind.as_str(), &identity.id);
             let mut text = format!("{kind}:{id} in zone {}", identity.zone);
-            text += &format!("\n  rights  {}", identity.rights.as_str());
+            text += &format!("\n  rights  {rights}");
             let below = super::keys::reach(identity.prefix.as_deref(), &identity.other_prefixes);
             text += &format!("\n  below   {below}");
             if let Some(key_id) = &identity.key_id {

@@ -322,7 +322,12 @@ impl List {
             report::note("there may be more memories; raise --limit, or filter by --kind or --tag");
         }
         app.out
-            .show_each(&found.memories, |memory, _| memory.cited())
+            .show_each(&found.memories, |memory, _| match &memory.etag {
+                Some(etag) if memory.state == MemoryState::Pending => {
+                    format!("{} etag {etag}", memory.cited())
+                }
+                _ => memory.cited(),
+            })
     }
 }
 
@@ -331,7 +336,13 @@ enum Action {
     /// List memories: the pinned ones first, then the newest
     List(List),
     /// Approve pending memories, so that they can be recalled
-    Approve(Paths),
+    Approve {
+        #[command(flatten)]
+        paths: Paths,
+        /// Fail unless the memory has this etag, which `memories list --pending` shows
+        #[arg(long, value_name = "ETAG")]
+        if_match: Option<String>,
+    },
     /// Mark memories as pending, so that they are not recalled until approved
     Hold(Paths),
     /// Pin memories, so that their importance does not decay
@@ -377,14 +388,19 @@ enum Action {
 impl Memories {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let set_state = |state| ask!(UpdateMemory { state: Some(state) });
         let set_pinned = |pin| ask!(UpdateMemory { pinned: Some(pin) });
         let (Paths { paths }, change) = match self.action {
             Action::List(listing) => return listing.run(app).await,
             Action::Consolidate(command) => return command.run(app).await,
             Action::Merge(command) => return command.run(app).await,
-            Action::Approve(paths) => (paths, set_state(MemoryState::Active)),
-            Action::Hold(paths) => (paths, set_state(MemoryState::Pending)),
+            Action::Approve { paths, if_match } => {
+                let state = Some(MemoryState::Active);
+                (paths, ask!(UpdateMemory { state, if_match }))
+            }
+            Action::Hold(paths) => {
+                let state = Some(MemoryState::Pending);
+                (paths, ask!(UpdateMemory { state }))
+            }
             Action::Pin(paths) => (paths, set_pinned(true)),
             Action::Unpin(paths) => (paths, set_pinned(false)),
             Action::Weigh { importance, paths } => {

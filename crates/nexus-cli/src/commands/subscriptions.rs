@@ -40,7 +40,7 @@ struct New {
     /// than once
     #[arg(long = "path", value_name = "GLOB")]
     paths: Vec<String>,
-    /// Only changes of these kinds, such as file_write
+    /// Only changes of these kinds, such as file_write or proposal_waiting
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',')]
     kinds: Vec<String>,
     /// Only changes by this principal: user:ID or agent:ID

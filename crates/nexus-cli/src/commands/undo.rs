@@ -13,7 +13,7 @@ use nexus_client::{Client, Error, Kind, OnConflict, Result, Revision};
 use crate::app::App;
 use crate::location::RemotePath;
 use crate::points;
-use crate::report::note;
+use crate::report::{Verbosity, note, verbosity};
 use crate::shared_args::RevertArguments;
 use show::Asked;
 
@@ -34,6 +34,8 @@ that cannot be separated from the one being undone. By default, the conflicting 
 nothing is undone. `--on-conflict skip` leaves those files alone, and `--on-conflict force` undoes
 as much of them as it can without losing other people's work. Their work is discarded only at the
 exact paths that you name with --discard; a dry run lists those paths.
+
+A dry run also shows the resulting text, as a diff from the present content, unless you add --quiet.
 
 --last reverts the most recent save or other operation in which your user or agent changed files. It
 skips undos and what is already undone, so repeating it goes further back, one step at a time.
@@ -163,6 +165,7 @@ impl Undo {
         let text = |path: &RemotePath| path.as_str().to_owned();
         let mut request = ask!(UndoRequest {
             dry_run: self.how.dry_run,
+            diff: self.how.dry_run && verbosity() != Verbosity::Quiet,
             restore_times: self.how.restore_times,
             allow_job: true,
             on_conflict: self.on_conflict,

@@ -301,7 +301,11 @@ async fn approvals(app: &mut App, client: &Client) -> Result<()> {
                 let until = deadline(approval.expires, style);
                 let head = format!("{}  {}  until {until}", approval.id, approval.workflow);
                 let message = approval.message.lines().map(|line| format!("  {line}"));
-                printable_lines(std::iter::once(head).chain(message))
+                let files = approval.files.iter().map(|file| match &file.etag {
+                    Some(etag) => format!("  covers {}  etag {etag}", file.path),
+                    None => format!("  covers {}", file.path),
+                });
+                printable_lines(std::iter::once(head).chain(message).chain(files))
             })?;
         }
         cursor = page.next;

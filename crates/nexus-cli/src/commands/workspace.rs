@@ -1,12 +1,11 @@
-//! The commands for workspaces and forks: `workspaces`, `fork` and `merge`.
+//! The commands for workspaces and forks: `workspaces`, `fork`, `update` and `merge`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use nexus_client::{
-    ForkOptions, MergeOptions, MergeReport, MergeStrategy, NewWorkspace, Result, Workspace,
-};
+use nexus_api::{ForkUpdate, MakeFork, ReviewMerge, SelectedEntry, UpdateFork, ask};
+use nexus_client::{At, MergeReport, MergeStrategy, NewWorkspace, Result, Workspace};
 
 use crate::app::App;
 use crate::exit::Exit;
@@ -15,6 +14,8 @@ use crate::location::RemotePath;
 use crate::points;
 use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
+
+pub(super) mod review;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -89,6 +90,7 @@ has not yet sent to the node are not included in the fork.
 Examples:
   nexus fork /proj /tries/one        Create an independent copy of /proj
   nexus fork /proj /tries/two -p
+  nexus fork /proj /old --at v1      Start from the snapshot v1
   nexus merge /tries/one             Merge the fork's changes back into /proj
   nexus rm -r /tries/two             Discard a fork")]
 pub struct Fork {
@@ -99,6 +101,35 @@ pub struct Fork {
     /// Create missing parent directories
     #[arg(short, long)]
     parents: bool,
+    /// Start from an earlier point: a snapshot, a revision, a time or a duration ago
+    #[arg(long, value_name = "POINT")]
+    at: Option<String>,
+    #[command(flatten)]
+    durability: DurabilityArgument,
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+The fork gets what has changed in the original directory, and keeps its own changes. Where both
+changed the same lines, the fork keeps its side, the exit status is 4, and a merge reports the
+conflict until a strategy resolves it.
+
+Examples:
+  nexus update /tries/one
+  nexus update /tries/one --strategy markers    Keep both sides, between conflict markers
+  nexus update /tries/one --discard             Drop the fork's own changes")]
+pub struct Update {
+    /// The fork to update
+    fork: RemotePath,
+    /// How to handle conflicts: report, markers, ours (the original wins) or theirs (the fork wins)
+    #[arg(long, value_name = "STRATEGY", default_value = "report")]
+    strategy: MergeStrategy,
+    /// Drop the fork's own changes, so that it equals the original directory
+    #[arg(long, conflicts_with = "strategy")]
+    discard: bool,
+    /// Show the conflicts, without changing anything
+    #[arg(short = 'n', long)]
+    dry_run: bool,
     #[command(flatten)]
     durability: DurabilityArgument,
 }
@@ -111,6 +142,9 @@ is merged and the exit status is 4. The fork is kept, and can be merged again.
 
 Examples:
   nexus merge /tries/one --dry-run             Show the changes and the conflicts
+  nexus merge /tries/one --dry-run --diff      Show the resulting lines, and a token
+  nexus merge /tries/one --reviewed TOKEN      Merge exactly what was shown, or nothing
+  nexus merge /tries/one --only /proj/a.txt    Merge one file, and leave the rest for later
   nexus merge /tries/one
   nexus merge /tries/one --strategy markers    Keep both sides, between conflict markers
   nexus merge /tries/one --strategy theirs     Resolve conflicts in favour of the fork
@@ -127,6 +161,15 @@ pub struct Merge {
     /// Show what would change, without changing anything
     #[arg(short = 'n', long)]
     dry_run: bool,
+    /// With --dry-run, show the result as a diff from the target's present state
+    #[arg(long, requires = "dry_run", conflicts_with = "reviewed")]
+    diff: bool,
+    /// Merge only the changes at or below this path of the target; may be given more than once
+    #[arg(long, value_name = "PATH")]
+    only: Vec<RemotePath>,
+    /// Merge only if the result is still the one for which --diff printed this token
+    #[arg(long, value_name = "TOKEN")]
+    reviewed: Option<String>,
     #[command(flatten)]
     durability: DurabilityArgument,
 }
@@ -197,27 +240,102 @@ fn fork_line(fork: &nexus_client::Fork, style: Style) -> String {
 impl Fork {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let options = ForkOptions {
+        let (from, to) = (self.from.to_string(), self.to.to_string());
+        let at = match &self.at {
+            Some(point) => points::at(point, app.now)?,
+            None => At::latest(),
+        };
+        let request = ask!(MakeFork {
+            from,
+            to,
+            at,
             parents: self.parents,
             durability: self.durability.into(),
-        };
-        let (from, to) = (self.from.to_string(), self.to.to_string());
-        let made = client.fork(&from, &to, options).await?;
+        });
+        let made = client.call(request).await?;
         crate::report::warn_all(&made.warnings);
         app.out.show_value(&made, |_| format!("r{}", made.revision))
     }
 }
 
+impl Update {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let request = ask!(UpdateFork {
+            fork: self.fork.to_string(),
+            strategy: self.strategy,
+            discard: self.discard,
+            dry_run: self.dry_run,
+            durability: self.durability.into(),
+        });
+        let report = app.client().await?.call(request).await?;
+        if report.conflicts.iter().any(|conflict| !conflict.resolved) {
+            app.exit = Exit::Conflict;
+        }
+        app.out
+            .show_value(&report, |style| updated(&report, style, self.dry_run))
+    }
+}
+
+fn updated(report: &ForkUpdate, style: Style, is_dry_run: bool) -> String {
+    let mut lines = Vec::new();
+    for conflict in &report.conflicts {
+        let remark = match conflict.resolved {
+            true => "decided",
+            false => "the fork keeps its side; resolve it with --strategy",
+        };
+        let path = style.paint(Paint::Strong, &format::printable(&conflict.path));
+        lines.push(format!("conflict    {path}: {} ({remark})", conflict.kind));
+    }
+    for path in &report.left_out {
+        let path = format::printable(path);
+        lines.push(format!(
+            "left out    {path}: it is or came from a later fork"
+        ));
+    }
+    let fork = format::printable(&report.fork);
+    lines.push(match report.revision {
+        Some(revision) => format!("updated {fork} in r{revision}"),
+        None if is_dry_run => format!("dry run: {fork} was not changed"),
+        None => format!("{fork} is up to date"),
+    });
+    lines.join("\n")
+}
+
 impl Merge {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let options = MergeOptions {
-            into: self.into.map(|path| path.to_string()),
-            strategy: self.strategy,
-            dry_run: self.dry_run,
-            durability: self.durability.into(),
+        let (fork, into) = (
+            self.fork.to_string(),
+            self.into.map(|path| path.to_string()),
+        );
+        let paths: Vec<String> = self.only.iter().map(ToString::to_string).collect();
+        let strategy = self.strategy;
+        if self.diff {
+            let request = ask!(ReviewMerge {
+                fork,
+                into,
+                strategy,
+                paths,
+                diffs: true
+            });
+            return review::show(app, request).await;
+        }
+        let only = paths
+            .into_iter()
+            .map(|path| SelectedEntry { path, digest: None });
+        let request = {
+            use nexus_api::Merge;
+            ask!(Merge {
+                fork,
+                into,
+                strategy,
+                reviewed: self.reviewed,
+                only: Some(Vec::from_iter(only)).filter(|it| !it.is_empty()),
+                dry_run: self.dry_run,
+                durability: self.durability.into(),
+            })
         };
-        let report = client.merge(&self.fork.to_string(), options).await?;
+        let report = client.call(request).await?;
         show_merge(app, &report, ["--strategy ours", "--strategy theirs"])
     }
 }

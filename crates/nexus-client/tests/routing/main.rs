@@ -6,6 +6,7 @@ mod mock;
 use std::time::Duration;
 
 use mock::{Cluster, IMPOSTOR};
+use nexus_api::{Copy, CreateKey, Delegate, Merge, Rename, UpdateMemory, ask};
 use nexus_client::{At, Client, Options};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -106,4 +107,34 @@ async fn an_in_process_client_waits_for_its_zone_although_probes_are_answered() 
         client
     });
     assert_eq!(reached(&client.unwrap()).await, "a");
+}
+
+#[tokio::test]
+async fn a_node_gets_no_request_with_a_field_that_it_would_ignore() {
+    let (cluster, client, _members) = start(&["a"], "a").await;
+    let (x, propose) = (|| Some("x".to_owned()), true);
+    for is_old in [false, true] {
+        if is_old {
+            cluster.state().unknown = vec!["/Blame", "/ListProposingKeys"];
+        }
+        let only = Some(Vec::new());
+        let errors = [
+            client.call(ask!(Merge { only })).await.err(),
+            client.call(ask!(Merge { reviewed: x() })).await.err(),
+            client.call(ask!(Rename { if_match: x() })).await.err(),
+            client.call(ask!(Copy { if_match: x() })).await.err(),
+            client
+                .call(ask!(UpdateMemory { if_match: x() }))
+                .await
+                .err(),
+            client.call(ask!(CreateKey { propose })).await.err(),
+            client.call(ask!(Delegate { propose })).await.err(),
+        ];
+        for error in errors.map(Option::unwrap) {
+            assert_eq!(error.message().contains("too old"), is_old, "{error}");
+            assert_eq!(error.message() == "a", !is_old, "{error}");
+        }
+        let plain = client.call(Merge::default()).await.unwrap_err();
+        assert_eq!(plain.message(), "a");
+    }
 }

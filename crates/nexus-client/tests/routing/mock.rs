@@ -41,6 +41,8 @@ pub(crate) struct State {
     pub(crate) leaders: HashMap<&'static str, &'static str>,
     /// The number of calls that are still to be turned away. `Whoami` is always answered.
     pub(crate) refusals: usize,
+    /// The gRPC methods that the members are too old for.
+    pub(crate) unknown: Vec<&'static str>,
     pub(crate) probes: usize,
     pub(crate) failed_handshakes: usize,
 }
@@ -99,6 +101,9 @@ impl Cluster {
             path if state.refusals > 0 && !path.ends_with("/Whoami") => {
                 state.refusals -= 1;
                 turned_away().into_http()
+            }
+            path if state.unknown.iter().any(|method| path.ends_with(method)) => {
+                Status::unimplemented("there is no such method").into_http()
             }
             _ => Status::not_found(id).into_http(),
         };

@@ -47,6 +47,14 @@ export async function openPage(address, options = {}) {
         .or(scope.getByRole("link", named(name)))
         .first()
         .click(),
+    /** Opens a page from the menu, and first the group that it is folded into. */
+    async menu(name) {
+      const menu = page.getByRole("navigation", named("Pages"));
+      await menu.waitFor();
+      const folded = menu.locator("details:not([open])", { has: page.getByText(name, { exact: true }) });
+      if (await folded.count()) await folded.locator("summary").click();
+      await menu.getByRole("link", { name: new RegExp(`^${name}`) }).click();
+    },
     /** Fills in the open dialog, and presses its button. */
     async submit(button, fields = {}, scope = dialog) {
       for (const [label, value] of Object.entries(fields)) await page.field(label, scope).fill(value);

@@ -76,6 +76,20 @@ async function setUpZones(node) {
   await node.call("PATCH", "quotas", { path: "/shop", bytes: 256 << 10 });
 }
 
+async function addProposals(node, ada, until) {
+  const access = { agent: "editor", path: "/shop", rights: "read-only", propose: true, until };
+  const editor = node.withKey((await ada.post("delegations", access)).secret);
+  await editor.write({
+    "/shop/docs/refunds.md": "# Refund policy\n\nWe pay a refund for any order within 60 days.\n",
+    "/shop/docs/shipping.md": "# Shipping\n\nA parcel arrives within a week.\n",
+  });
+  await editor.post("proposals/submit", { title: "Allow more time for returns" });
+  await ada.write({
+    "/drafts/invoices/SKILL.md": "---\nname: invoices\ndescription: Checks invoices.\n---\nCompare the totals first.\n",
+  });
+  await ada.post("skills/proposals", { name: "/drafts/invoices", comment: "We do this every month." });
+}
+
 /** `pass(minutes)` is called wherever time passes in the story. */
 export async function addTeam(node, pass = () => {}) {
   for (const name of ["ada", "ben", "chen"]) node.cli(`users add ${name} --email ${name}@example.org`);
@@ -127,6 +141,7 @@ export async function addTeam(node, pass = () => {}) {
       .replace("import gateway", "import gateway, retry")
       .replace(/gateway.charge.*/, "retry(lambda: $&)"),
   });
+  await addProposals(node, ada, until);
   const workflow = "/finance/.nexus/workflows/publish.yaml";
   await node.write({ [workflow]: "on: {manual: true}\nsteps: [approval: {message: 'Publish the quarterly report?'}]" });
   await node.post("workflows/enable", { path: workflow });
@@ -142,7 +157,7 @@ export const VIEWS = [
   ["activity", "", "retry-failed-payments"],
   ["palette", "", "Switch theme", /^Go to…/],
   ["session", "session?name=retry-failed-payments", "TIMEOUT_SECONDS"],
-  ["undo", "session?name=retry-failed-payments", "Bring back", "Undo all"],
+  ["undo", "session?name=retry-failed-payments", "How the files will change", "Undo all"],
   ["folder", "files/", "Attached store"],
   ["code", "files/shop/src/payments/charge.py", "mark_paid"],
   ["markdown", "files/shop/README.md", /^orders$/],
@@ -153,13 +168,18 @@ export const VIEWS = [
   ["edit", "edit/shop/src/payments/retry.py", "TimeoutError"],
   ["history", "files/shop?at=now", "revision"],
   ["saves", "files/shop/src/payments/charge.py?at=now", /^Show$/],
+  ["blame", "files/shop/src/payments/charge.py?blame=true", "by 2 authors"],
+  ["documents", "session?name=import-shop", "handbook.docx"],
   ["deleted", "deleted/shop", "legacy.py"],
   ["compare", "compare/shop?from=release-1.4", "three"],
   ["snapshots", "snapshots", "Before the agents began"],
   ["merge", "merge/shop-dollars", "1 to resolve"],
   ["combine", "merge/shop-dollars", "Both sides changed", "Combine…"],
   ["conflicts", "conflicts/", "There are no conflicts"],
+  ["inbox", "inbox", "Allow more time for returns"],
   ["approvals", "approvals", "Publish the quarterly report?"],
+  ["proposal", "inbox", "within 60 days", "Allow more time for returns"],
+  ["skill", "inbox", "Compare the totals first", "invoices"],
   ["search", "search?q=refund&path=/shop", "within 30 days"],
   ["memory", "memory", "begins in April"],
   ["sharing", "sharing/finance?subject=user:chen", "has this access"],

@@ -3,10 +3,10 @@
 import { allow, get } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { RECHECK_MS, useLoad } from "../lib/load.js";
-import { canWrite } from "../lib/login.js";
 import { isWithin, parentOf } from "../lib/paths.js";
+import { useRole } from "../lib/roles.js";
 import { href } from "../lib/router.js";
-import { loadDiff } from "../review/node-diff.js";
+import { describeDiff, ifTooLarge, loadDiff, TOO_LARGE } from "../review/node-diff.js";
 import { review, useSelection } from "../review/review.js";
 import { askToUndo } from "../review/undo.js";
 import { badge, button, pageHead } from "../ui/parts.js";
@@ -20,10 +20,39 @@ async function stateOf(path, at) {
   return stat && `${stat.kind} ${stat.etag} ${stat.mode} ${stat.target}`;
 }
 
-/** @param {Api["ChangedFile"]} change */
-async function load({ path, old_path, before, after, file_kind }) {
+/** @import {Details} from "../review/review.js" */
+/** @typedef {{session?: string, actor?: string}} Author */
+
+/**
+ * Loads the session's own changes to a file, without those that others made in between.
+ * @type {(author: Author, change: Api["ChangedFile"]) => Promise<Details>}
+ */
+async function loadOwnDiff(author, { path, old_path, kind, before, after, file_kind, interleaved }) {
+  const sides = { path: old_path ?? path, to_path: path, from: `${before}`, to: `${after}` };
+  if (file_kind !== "file") return loadDiff(sides, file_kind);
+  const request = { ...author, path, old_path: old_path ?? undefined, kind, before, after };
+  const own = await get("activity/diff", request).catch(ifTooLarge);
+  if (!own) return { note: TOO_LARGE };
+  const { diffs, incomplete } = own;
+  // The plain comparison names a changed mode, and has no lines of others if they did not touch the file.
+  if (!diffs.length && !incomplete)
+    return interleaved ? { note: "The session did not change the content." } : loadDiff(sides);
+  const parts = diffs.map((it) => describeDiff(it, interleaved ? undefined : sides));
+  const interruption = parts.length > 1 ? "Others saved the file in between. Their lines are left out." : [];
+  return {
+    diff: parts.map(({ diff = "" }) => diff.slice(diff.search(/^@@/m))).join(""),
+    added: parts.reduce((sum, it) => sum + (it.added ?? 0), 0),
+    removed: parts.reduce((sum, it) => sum + (it.removed ?? 0), 0),
+    notes: [...new Set([incomplete ?? [], interruption, ...parts.map((it) => it.notes ?? [])].flat())],
+    note: parts[0]?.note,
+  };
+}
+
+/** @type {(author: Author, change: Api["ChangedFile"]) => Promise<Details>} */
+async function load(author, change) {
+  const { path, old_path, before, after } = change;
   const [details, left, present] = await Promise.all([
-    loadDiff({ path: old_path ?? path, to_path: path, from: `${before}`, to: `${after}` }, file_kind),
+    loadOwnDiff(author, change),
     stateOf(path, after),
     stateOf(path),
   ]);
@@ -35,7 +64,7 @@ async function load({ path, old_path, before, after, file_kind }) {
 
 /** @param {Api["ChangedFile"]} it */
 const actions = (it) => [
-  it.interleaved && badge("Includes edits by others", "warn"),
+  it.interleaved && badge("Others edited it too", "warn"),
   button("Open", href("files", it.path, it.kind === "removed" ? { at: it.before } : {}), { style: "quiet" }),
 ];
 
@@ -66,6 +95,7 @@ export function SessionPage({ path, query: { name: session, actor, from, to } })
     everyMs: RECHECK_MS,
   });
   const selection = useSelection(loaded.data?.files);
+  const canUndo = useRole(loaded.data?.files.length ? loaded.data.files.map((it) => it.path) : [path]);
   const work = session
     ? { session }
     : { actor, since: `${Number(from) - 1}`, until: `${loaded.data?.summary.last_revision}` };
@@ -82,7 +112,7 @@ export function SessionPage({ path, query: { name: session, actor, from, to } })
       titleOf(summary),
       sentence(summary),
       el("div.row.tallies", undoneBadge(summary), tallies(summary)),
-      canWrite() && button(`Undo ${selection.label}`, undo, { icon: "Undo2", style: "primary" }),
+      canUndo && button(`Undo ${selection.label}`, undo, { icon: "Undo2", style: "primary" }),
     ),
     session &&
       path !== "/" &&
@@ -97,6 +127,12 @@ export function SessionPage({ path, query: { name: session, actor, from, to } })
         "warn",
         "This session is too large to list whole. “Undo all” also takes back the changes that are not shown.",
       ),
-    review({ changes: files, root: summary.directory, load, actions, selection: canWrite() ? selection : undefined }),
+    review({
+      changes: files,
+      root: summary.directory,
+      load: (change) => load(session ? { session } : { actor }, change),
+      actions,
+      selection: canUndo ? selection : undefined,
+    }),
   ]);
 }

@@ -3,7 +3,8 @@
 import { del, fileUrl, patch, post, request } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { useLoad } from "../lib/load.js";
-import { canWrite } from "../lib/login.js";
+import { parentOf } from "../lib/paths.js";
+import { forEditors } from "../lib/roles.js";
 import { go, here } from "../lib/router.js";
 import { readText } from "../preview/content.js";
 import { form } from "../ui/form.js";
@@ -42,9 +43,9 @@ const askToCorrect = ({ path, text: old }) =>
   });
 
 /** @param {Api["Memory"]} memory */
-function memoryView(memory) {
-  const { path, text, state, pinned, sources, tags, mount } = memory;
-  const approve = () => readUnchanged(path, text).then(() => patch("memories", { path, state: "active" }));
+export function memoryView(memory) {
+  const { path, text, state, pinned, sources, tags, mount, etag } = memory;
+  const approve = () => patch("memories", { path, state: "active", if_match: etag });
   return el(
     "li.row",
     { key: path },
@@ -62,14 +63,16 @@ function memoryView(memory) {
         fileLink(path),
       ),
     ),
-    canWrite() &&
-      !mount &&
-      el(
-        "div.actions",
-        state === "pending" && button("Approve", () => act(approve, "Approved."), { style: "primary" }),
-        button("Correct", () => askToCorrect(memory)),
-        confirmButton("Forget", "this memory", "It is erased with its whole history. This cannot be undone.", () =>
-          readUnchanged(path, text).then(() => del("memories", { path })),
+    !mount &&
+      forEditors(
+        parentOf(path),
+        el(
+          "div.actions",
+          state === "pending" && button("Approve", () => act(approve, "Approved."), { style: "primary" }),
+          button("Correct", () => askToCorrect(memory)),
+          confirmButton("Forget", "this memory", "It is erased with its whole history. This cannot be undone.", () =>
+            readUnchanged(path, text).then(() => del("memories", { path })),
+          ),
         ),
       ),
   );

@@ -37,7 +37,7 @@ export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
  * node is away.
  * @type {<T>(state: Loaded<T>, load: (signal: AbortSignal) => Promise<T>, options: LoadOptions, onChange: () => void) => () => void}
  */
-function keepLoaded(state, load, { watch, isShallow, everyMs, once }, onChange) {
+export function keepLoaded(state, load, { watch, isShallow, everyMs, once }, onChange) {
   const ended = new AbortController();
   let [isWanted, isRunning] = [false, false];
   state.reload = async () => {

@@ -6,6 +6,7 @@ import { now } from "../lib/format.js";
 import { usePages } from "../lib/load.js";
 import { identity } from "../lib/login.js";
 import { href } from "../lib/router.js";
+import { PROPOSE, rightsOf } from "../sharing/connect.js";
 import { EXPIRY, expiryTime } from "../ui/form.js";
 import { ask, confirmButton } from "../ui/overlays.js";
 import { button, fileLink, pageHead, time, who } from "../ui/parts.js";
@@ -25,13 +26,14 @@ const askForKey = () =>
       id: { label: "For", hint: "The name that the history will show." },
       kind: { label: "Kind", options: { user: "A person", agent: "An agent" } },
       name: { label: "Purpose", placeholder: "laptop" },
-      rights: RIGHTS,
+      rights: { ...RIGHTS, options: { ...RIGHTS.options, ...PROPOSE } },
       prefix: { label: "Only in the folder (optional)", optional: true },
       expiry: EXPIRY,
     },
-    async action({ id, prefix, expiry, ...fields }) {
+    async action({ id, rights, prefix, expiry, ...fields }) {
       const { secret } = await post("keys", {
         ...fields,
+        ...rightsOf(rights),
         id: id.trim(),
         prefix: prefix.trim() || undefined,
         expires: expiryTime(expiry),
@@ -40,12 +42,23 @@ const askForKey = () =>
     },
   });
 
-/** @type {(keys: import("../lib/load.js").Paged<Api["Key"]>, ifEmpty: string) => View[]} */
+/** @typedef {Api["Key"] & {proposes: boolean}} Key */
+
+/** @type {(load: (cursor?: string) => Promise<Api["KeyPage"]>, kind?: string) => import("../lib/load.js").Paged<Key>} */
+export const useKeys = (load, kind) =>
+  usePages(
+    async (cursor) => ({ ...(await load(cursor)), proposing: (await get("proposing-keys")).key_ids }),
+    ({ keys, proposing }) =>
+      keys.filter((it) => !kind || it.kind === kind).map((it) => ({ ...it, proposes: proposing.includes(it.key_id) })),
+    [],
+  );
+
+/** @type {(keys: import("../lib/load.js").Paged<Key>, ifEmpty: string) => View[]} */
 export const keyTable = (keys, ifEmpty) =>
   loadedTable(keys, ifEmpty, {
     For: (it) => el("a", { href: href("", "", { actor: `${it.kind}:${it.id}` }) }, who(`${it.kind}:${it.id}`)),
     Key: (it) => [it.name, el("p.small.muted.mono", it.key_id)],
-    Rights: (it) => RIGHTS.options[it.rights],
+    Rights: (it) => (it.proposes ? PROPOSE.propose : RIGHTS.options[it.rights]),
     Folders: (it) =>
       it.prefix ? [it.prefix, ...(it.other_prefixes ?? [])].map((path) => el("p", fileLink(path))) : "All",
     State: (it) =>
@@ -61,11 +74,7 @@ export const keyTable = (keys, ifEmpty) =>
   });
 
 export function KeysPage() {
-  const keys = usePages(
-    (cursor) => get("keys", { cursor }),
-    (page) => page.keys,
-    [],
-  );
+  const keys = useKeys((cursor) => get("keys", { cursor }));
   return [
     pageHead(
       "Keys",

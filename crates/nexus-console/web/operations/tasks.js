@@ -3,6 +3,7 @@
 import { get, post } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { useLoad, usePages } from "../lib/load.js";
+import { canWrite } from "../lib/login.js";
 import { here, href } from "../lib/router.js";
 import { act, openDialog } from "../ui/overlays.js";
 import { button, name, pageHead, tabs, time } from "../ui/parts.js";
@@ -30,8 +31,8 @@ function actions(task) {
   const { queue, id, state, ended } = task;
   return [
     button("Details", () => showDetails(task)),
-    !ended && button("Cancel", () => act(() => post("tasks/cancel", { queue, id }))),
-    ended && state !== "done" && button("Retry", () => act(() => post("tasks/retry", { queue, id }))),
+    canWrite() && !ended && button("Cancel", () => act(() => post("tasks/cancel", { queue, id }))),
+    canWrite() && ended && state !== "done" && button("Retry", () => act(() => post("tasks/retry", { queue, id }))),
   ];
 }
 

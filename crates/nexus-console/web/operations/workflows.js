@@ -43,7 +43,7 @@ async function askToEnable(path) {
 
 /** @param {Api["WorkflowRun"]} run */
 const runActions = ({ id, state, ended, approval }) => [
-  approval && button("Decide", href("approvals")),
+  approval && button("Decide", href("inbox")),
   !ended && button("Cancel", () => act(() => post("workflows/cancel", { id }))),
   state === "failed" && button("Retry", () => act(() => post("workflows/retry", { id }))),
 ];

@@ -46,42 +46,42 @@ function changedRange(text, other) {
   return to - from > (text.length * 2) / 3 ? [0, 0] : [from, to];
 }
 
-/** @param {Line} line */
-function lineView({ kind, text, counterpart, ...numbers }) {
+/**
+ * Shows a line, and marks where it differs from its counterpart.
+ * @type {(text: string, counterpart?: string) => View}
+ */
+export function lineText(text, counterpart) {
   const [start, end] = counterpart === undefined ? [0, 0] : changedRange(text, counterpart);
   // An enormous line is shown around its first difference.
   const first = text.length > LINE_CHARACTERS_MAX ? Math.max(0, start - 80) : 0;
   const last = Math.min(text.length, first + LINE_CHARACTERS_MAX);
   const omitted = (/** @type {number} */ length) => length > 0 && el("em", ` [${count(length, "character")}] `);
   return el(
+    "code",
+    omitted(first),
+    printable(text.slice(first, start).replace(/\r$/, "")),
+    end > start && el("mark", printable(text.slice(start, Math.min(end, last)))),
+    printable(text.slice(end, last).replace(/\r$/, "")),
+    omitted(text.length - last),
+  );
+}
+
+/** @param {Line} line */
+const lineView = ({ kind, text, counterpart, ...numbers }) =>
+  el(
     `div.line.${kind}`,
     el("span.number", { "aria-hidden": true }, numbers.old),
     el("span.number", { "aria-hidden": true }, numbers.new),
     el("span.sign", { added: "+", removed: "−", same: "", note: "" }[kind]),
-    el(
-      "code",
-      omitted(first),
-      printable(text.slice(first, start).replace(/\r$/, "")),
-      end > start && el("mark", printable(text.slice(start, Math.min(end, last)))),
-      printable(text.slice(end, last).replace(/\r$/, "")),
-      omitted(text.length - last),
-    ),
+    lineText(text, counterpart),
   );
+
+/** @type {<T>(label: string, lines: T[], view: (line: T) => View) => import("preact").VNode} */
+export function lineList(label, lines, view) {
+  if (lines.length <= WHOLE_LINES_MAX) return el("div.diff", lines.map(view));
+  const row = (/** @type {number} */ index) => view(lines[index]);
+  return el("div.diff", h(LongList, { label, length: lines.length, rowHeight: LINE_HEIGHT, row }));
 }
 
 /** @param {{diff: string}} props */
-export function Diff({ diff }) {
-  return useMemo(() => {
-    const lines = parse(diff);
-    if (lines.length <= WHOLE_LINES_MAX) return el("div.diff", lines.map(lineView));
-    return el(
-      "div.diff",
-      h(LongList, {
-        label: "Changed lines",
-        length: lines.length,
-        rowHeight: LINE_HEIGHT,
-        row: (index) => lineView(lines[index]),
-      }),
-    );
-  }, [diff]);
-}
+export const Diff = ({ diff }) => useMemo(() => lineList("Changed lines", parse(diff), lineView), [diff]);

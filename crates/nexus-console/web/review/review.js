@@ -1,7 +1,7 @@
 // The review of a set of changes. Sessions, comparisons, merges and local runs all use it.
 
 import { el } from "../lib/dom.js";
-import { count, number } from "../lib/format.js";
+import { capitalised, count, number, printable } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
 import { foldersAbove, relativeTo } from "../lib/paths.js";
 import { here, route } from "../lib/router.js";
@@ -15,7 +15,7 @@ import { Diff } from "./diff.js";
 const FILES_AT_ONCE = 8;
 
 /** @import {Change, Selection} from "./change-tree.js" */
-/** @typedef {{diff?: string, added?: number, removed?: number, note?: View, status?: View}} Details */
+/** @typedef {{diff?: string, added?: number, removed?: number, notes?: string[], note?: View, status?: View}} Details */
 
 /**
  * @template {Change} C
@@ -48,7 +48,15 @@ export function useSelection(changes = []) {
 }
 
 /** @param {Details} details */
-const detailsView = ({ note, diff }) => [note && el("div.pad.muted", {}, note), diff && h(Diff, { diff })];
+export const detailsView = ({ notes = [], note, diff }) => [
+  (notes.length > 0 || note) &&
+    el(
+      "div.pad.muted",
+      notes.map((it) => el("p", printable(capitalised(it)))),
+      note,
+    ),
+  diff && h(Diff, { diff }),
+];
 
 /** @param {Props<Change> & {change: Change}} props */
 function FileCard({ change, root, load, actions }) {
@@ -149,6 +157,12 @@ function Review(props) {
       : empty("Search", "No file matches the filter"),
   );
 }
+
+/**
+ * Shows only the diffs, without the tree.
+ * @type {<C extends Change>(props: Props<C>) => View}
+ */
+export const fileCards = (props) => h(FileCards, { .../** @type {Props<any>} */ (props), first: 0 });
 
 /** @type {<C extends Change>(props: Props<C>) => View} */
 export const review = (props) =>

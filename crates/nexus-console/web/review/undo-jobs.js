@@ -66,4 +66,5 @@ export const joined = (...all) => ({
   kept: all.flatMap((it) => it.kept ?? []),
   remaining: all.flatMap((it) => it.remaining ?? []),
   backups: all.flatMap((it) => it.backups ?? []),
+  diffs: all.flatMap((it) => it.diffs ?? []),
 });

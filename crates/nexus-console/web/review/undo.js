@@ -10,7 +10,9 @@ import { badge, choices } from "../ui/parts.js";
 import { empty, notice, show } from "../ui/states.js";
 import { h, useRef, useState } from "../vendor/core.js";
 import { leftovers, pathList } from "./leftovers.js";
+import { describeDiff } from "./node-diff.js";
 import { follow } from "./outcome.js";
+import { fileCards } from "./review.js";
 import { awaitJobs, partsOf } from "./undo-jobs.js";
 
 /** @import {Change} from "./change-tree.js" */
@@ -52,6 +54,19 @@ function filesOf(outcome) {
 }
 
 /** @param {Api["UndoReport"]} outcome */
+const resultingTexts = ({ diffs = [] }) =>
+  diffs.length > 0 &&
+  el(
+    "div.stack.resulting",
+    el("h3", "How the files will change"),
+    fileCards({
+      changes: diffs.map((it) => ({ ...it, kind: "modified" })),
+      root: "/",
+      load: async ({ diff, omitted }) => (diff ? describeDiff(diff) : { notes: omitted ? [omitted] : [] }),
+    }),
+  );
+
+/** @param {Api["UndoReport"]} outcome */
 function preview(outcome) {
   const { effects, merged } = outcome;
   const mergedPaths = new Map(
@@ -67,6 +82,7 @@ function preview(outcome) {
       ]),
     ),
     hasJob(outcome) && notice("info", "This change is large, so only its first files are listed."),
+    resultingTexts(outcome),
     !effects.length && empty("Check", "Nothing would change"),
   ];
 }
@@ -76,7 +92,7 @@ function preview(outcome) {
  * @type {(shown: import("../lib/load.js").Loaded<Api["UndoReport"]>, plan: () => Promise<Api["UndoReport"]>) => Promise<void>}
  */
 async function checkUnchanged(shown, plan) {
-  const gist = (/** @type {typeof shown.data} */ it) => JSON.stringify([it?.effects, it?.kept]);
+  const gist = (/** @type {typeof shown.data} */ it) => JSON.stringify([it?.effects, it?.kept, it?.diffs]);
   if (gist(await plan()) === gist(shown.data)) return;
   shown.reload();
   throw new Error(
@@ -111,7 +127,7 @@ function UndoPreview({ request, expected = [], onDone }) {
   const optionsFor = (chosen) =>
     chosen === "discard" ? { on_conflict: "force", discard: theirs } : { on_conflict: chosen };
   const undo = (dry_run = true, chosen = choice) =>
-    post("undo", { ...request, ...optionsFor(chosen), dry_run, allow_job: true });
+    post("undo", { ...request, ...optionsFor(chosen), dry_run, diff: dry_run, allow_job: true });
   const plan = (chosen = choice) => undo(true, chosen).then(awaitJobs);
   const planned = useLoad(
     async () => {

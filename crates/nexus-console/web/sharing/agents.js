@@ -1,9 +1,9 @@
 // The agents that have access.
 
 import { get, post } from "../lib/api.js";
-import { useLoad, usePages } from "../lib/load.js";
-import { isAdmin } from "../lib/login.js";
-import { keyTable } from "../operations/keys.js";
+import { useLoad } from "../lib/load.js";
+import { canWrite, isAdmin } from "../lib/login.js";
+import { keyTable, useKeys } from "../operations/keys.js";
 import { POLL, stateBadge } from "../operations/status.js";
 import { act } from "../ui/overlays.js";
 import { button, card, pageHead, time, who } from "../ui/parts.js";
@@ -12,11 +12,7 @@ import { loadedTable } from "../ui/table.js";
 import { askToConnect, mcpUrl } from "./connect.js";
 
 export function AgentsPage() {
-  const keys = usePages(
-    (cursor) => (isAdmin() ? get("keys", { cursor }) : get("delegations")),
-    (page) => page.keys.filter((it) => it.kind === "agent"),
-    [],
-  );
+  const keys = useKeys((cursor) => (isAdmin() ? get("keys", { cursor }) : get("delegations")), "agent");
   const agents = useLoad(() => get("agents"), [], POLL);
   return [
     pageHead(
@@ -36,6 +32,7 @@ export function AgentsPage() {
           State: (it) => stateBadge(it.state),
           "Last seen": (it) => time(it.seen),
           Actions: ({ name, state }) =>
+            canWrite() &&
             button(state === "suspended" ? "Resume" : "Suspend", () =>
               act(() => post("agents/{name}/suspend", { name, lift: state === "suspended" })),
             ),

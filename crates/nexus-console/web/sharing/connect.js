@@ -10,6 +10,15 @@ import { time } from "../ui/parts.js";
 import { showSecret } from "../ui/snippet.js";
 import { notice } from "../ui/states.js";
 
+export const PROPOSE = { propose: "Propose changes" };
+
+/**
+ * A key that proposes is a read-only key with one more attribute.
+ * @type {(choice: Api["Key"]["rights"] | "propose") => {rights: Api["Key"]["rights"], propose?: boolean}}
+ */
+export const rightsOf = (choice) =>
+  choice === "propose" ? { rights: "read-only", propose: true } : { rights: choice };
+
 /** Returns the URL at which an assistant connects to the login's zone with OAuth. */
 export const mcpUrl = () => `${NODE_URL}${identity.value?.zone === "root" ? "" : `/zone:${identity.value?.zone}`}/mcp`;
 
@@ -39,8 +48,8 @@ export const askToConnect = () =>
       folder: { label: "Folder", value: home(), hint: "The agent sees nothing outside this folder." },
       rights: {
         label: "Access",
-        value: canWrite() ? "read-write" : "read-only",
-        options: { "read-write": "Read and write", "read-only": "Read only" },
+        options: { ...(canWrite() && { "read-write": "Read and write", ...PROPOSE }), "read-only": "Read only" },
+        hint: canWrite() ? "Proposed changes wait in the inbox until a person accepts them." : undefined,
       },
       expiry: /** @type {import("../ui/form.js").Field} */ (
         isAdmin() ? EXPIRY : { label: "Expires", options: { "1d": "Within 12 hours" } }
@@ -55,11 +64,11 @@ export const askToConnect = () =>
             id: agent,
             name: agent,
             kind: "agent",
-            rights,
+            ...rightsOf(rights),
             expires,
             prefix: path === "/" ? undefined : path,
           }),
         );
-      showConfiguration(agent, await post("delegations", { agent, path, rights, until: expires }));
+      showConfiguration(agent, await post("delegations", { agent, path, ...rightsOf(rights), until: expires }));
     },
   });

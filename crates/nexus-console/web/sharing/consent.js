@@ -13,7 +13,7 @@ import { EXPIRY, expiryTime, form } from "../ui/form.js";
 import { button } from "../ui/parts.js";
 import { notice, problem, show } from "../ui/states.js";
 import { h, useState } from "../vendor/core.js";
-import { mcpUrl } from "./connect.js";
+import { mcpUrl, PROPOSE, rightsOf } from "./connect.js";
 
 /**
  * The node's description of the request. `return_to` tells the client that it was refused.
@@ -157,7 +157,7 @@ function Choice({ request, leave }) {
         label: "Access",
         options: {
           "read-only": "Read only",
-          ...(request.may_write && canWrite() && { "read-write": "Read and write" }),
+          ...(request.may_write && canWrite() && { ...PROPOSE, "read-write": "Read and write" }),
         },
       },
       expiry: { ...EXPIRY, options: LIFETIMES },
@@ -171,7 +171,7 @@ function Choice({ request, leave }) {
       const path = resolve("/", folder.trim());
       const found = folder.trim() && (await get("list", { path, limit: 1 }).catch(allow("not_found", "wrong_type")));
       if (!found) throw new Error("there is no such folder; choose one from the list");
-      const access = { agent: agent.trim(), path, rights, until: expiryTime(expiry) };
+      const access = { agent: agent.trim(), path, ...rightsOf(rights), until: expiryTime(expiry) };
       leave((await requestJson("POST", `${ZONE_PREFIX}/oauth/consent${location.search}`, access)).return_to);
     },
   });

@@ -5,8 +5,9 @@ import { allow, del, get, post } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { actorName } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
-import { canWrite, isAdmin } from "../lib/login.js";
+import { isAdmin } from "../lib/login.js";
 import { isWithin } from "../lib/paths.js";
+import { useRole } from "../lib/roles.js";
 import { go, here, href, NODE_URL } from "../lib/router.js";
 import { EXPIRY, expiryTime, form } from "../ui/form.js";
 import { ask, confirmButton } from "../ui/overlays.js";
@@ -66,14 +67,13 @@ function restrictButton({ path, restricted_at }, { kind }) {
     : "Only you, administrators and those with a role on this folder will see it.";
   return (
     kind === "directory" &&
-    canWrite() &&
     confirmButton(lift ? "Unrestrict" : "Restrict", path, effect, () => post("shares/restrict", { path, lift }))
   );
 }
 
-/** @type {(sharing: Api["Sharing"], stat: Api["Stat"], mounts?: Api["ZoneMount"][]) => View} */
-function restriction(sharing, stat, mounts) {
-  const [at, toggle] = [sharing.restricted_at, restrictButton(sharing, stat)];
+/** @type {(sharing: Api["Sharing"], toggle: View, mounts?: Api["ZoneMount"][]) => View} */
+function restriction(sharing, toggle, mounts) {
+  const at = sharing.restricted_at;
   if (!at)
     return notice(
       "info",
@@ -93,8 +93,8 @@ function restriction(sharing, stat, mounts) {
   return notice("info", [name(at), " is restricted. Only administrators and those listed below have access."], toggle);
 }
 
-/** @type {(grants: Api["Grant"][], path: string, groups?: Api["Group"][]) => View} */
-const roleTable = (grants, path, groups) =>
+/** @type {(grants: Api["Grant"][], path: string, groups?: Api["Group"][], isOwner?: boolean) => View} */
+const roleTable = (grants, path, groups, isOwner) =>
   table(grants, "Nobody has a role here", {
     Who: (it) => [
       it.subject.startsWith("link:") ? badge("Anybody with a public link", "warn") : who(it.subject),
@@ -114,7 +114,7 @@ const roleTable = (grants, path, groups) =>
     Expires: (it) => time(it.until) ?? "Never",
     Actions: (it) =>
       it.path === path &&
-      canWrite() &&
+      isOwner &&
       confirmButton("Remove", `the role of ${it.subject}`, "This applies from their next request.", () =>
         del("shares", { path, with: it.subject }),
       ),
@@ -168,16 +168,17 @@ export function SharingPage({ path, query }) {
   );
   const [users = [], groups = []] =
     useLoad(async () => (isAdmin() ? Promise.all([get("users"), get("groups")]) : null), []).data ?? [];
+  const isOwner = useRole([path], "owner");
   const people = users.map((it) => `user:${it.name}`);
   const share = () => askToShare(path, [...people, ...groups.map((it) => `group:${actorName(it.name)}`), "everyone"]);
   return [
     pageHead("Who can see this", h(PathBar, { page: "sharing", path }), button("Open in Files", href("files", path))),
     show(access, ([sharing, stat, mounts]) => [
-      restriction(sharing, stat, mounts),
+      restriction(sharing, isOwner && restrictButton(sharing, stat), mounts),
       card(
         "Roles",
-        roleTable(sharing.grants, sharing.path, groups),
-        canWrite() && button("Give a role", share, { icon: "Plus" }),
+        roleTable(sharing.grants, sharing.path, groups, isOwner),
+        isOwner && button("Give a role", share, { icon: "Plus" }),
       ),
       sharing.hard_links?.map((link) =>
         card(
@@ -197,7 +198,7 @@ export function SharingPage({ path, query }) {
             Actions: ({ id }) =>
               confirmButton("Revoke", "this link", "It stops working at once.", () => del("public-links/{id}", { id })),
           }),
-          canWrite() && button("Create a link", () => askForLink(path), { icon: "Link" }),
+          isOwner && button("Create a link", () => askForLink(path), { icon: "Link" }),
         ),
     ]),
   ];

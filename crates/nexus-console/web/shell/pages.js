@@ -1,7 +1,7 @@
 // The pages of the console. Only the first is loaded at the start.
 
 import { ActivityPage } from "../activity/activity.js";
-import { home, identity, isAdmin } from "../lib/login.js";
+import { canWrite, home, identity, isAdmin } from "../lib/login.js";
 import { href } from "../lib/router.js";
 import { lazy } from "../ui/states.js";
 
@@ -9,15 +9,24 @@ import { lazy } from "../ui/states.js";
  * @typedef {object} Page
  * @property {string} id The first part of the address.
  * @property {(props: PageProps) => View} view
- * @property {[title: string, icon: IconName]} [menu]
+ * @property {[title: string, icon: IconName, group?: (typeof GROUPS)[number]]} [menu]
  * @property {string} [under] The page that the menu marks instead.
  * @property {boolean} [hasPath]
+ * @property {boolean} [isForWriters]
  * @property {"zone" | "node"} [administers]
  */
+
+export const GROUPS = /** @type {const} */ (["Agents and tasks", "Access", "Automation", "Operations"]);
+
+const InboxPage = lazy(async () => (await import("../inbox/inbox.js")).InboxPage);
 
 /** @type {Page[]} */
 export const PAGES = [
   { id: "", menu: ["Activity", "Activity"], view: ActivityPage },
+  { id: "inbox", menu: ["Inbox", "Inbox"], isForWriters: true, view: InboxPage },
+  { id: "approvals", under: "inbox", view: InboxPage },
+  { id: "proposal", under: "inbox", view: lazy(async () => (await import("../inbox/proposal.js")).ProposalPage) },
+  { id: "skill", under: "inbox", view: lazy(async () => (await import("../inbox/skill.js")).SkillPage) },
   { id: "session", under: "", view: lazy(async () => (await import("../activity/session.js")).SessionPage) },
   {
     id: "files",
@@ -36,14 +45,8 @@ export const PAGES = [
   { id: "merge", under: "snapshots", view: lazy(async () => (await import("../time/merge.js")).MergePage) },
   {
     id: "conflicts",
-    menu: ["Conflicts", "GitMerge"],
-    hasPath: true,
+    under: "inbox",
     view: lazy(async () => (await import("../time/site-conflicts.js")).ConflictsPage),
-  },
-  {
-    id: "approvals",
-    menu: ["Approvals", "Check"],
-    view: lazy(async () => (await import("../operations/approvals.js")).ApprovalsPage),
   },
   {
     id: "search",
@@ -51,97 +54,101 @@ export const PAGES = [
     view: lazy(async () => (await import("../knowledge/search.js")).SearchPage),
   },
   {
+    id: "agents",
+    menu: ["Agents", "Bot", "Agents and tasks"],
+    view: lazy(async () => (await import("../sharing/agents.js")).AgentsPage),
+  },
+  {
     id: "memory",
-    menu: ["Memory", "Brain"],
+    menu: ["Memory", "Brain", "Agents and tasks"],
     view: lazy(async () => (await import("../knowledge/memory.js")).MemoryPage),
   },
   {
     id: "sharing",
-    menu: ["Sharing", "Share2"],
+    menu: ["Sharing", "Share2", "Access"],
     hasPath: true,
     view: lazy(async () => (await import("../sharing/sharing.js")).SharingPage),
   },
-  { id: "agents", menu: ["Agents", "Bot"], view: lazy(async () => (await import("../sharing/agents.js")).AgentsPage) },
   {
     id: "accounts",
-    menu: ["Connected accounts", "Cloud"],
+    menu: ["Connected accounts", "Cloud", "Access"],
     view: lazy(async () => (await import("../sharing/accounts.js")).AccountsPage),
   },
   {
     id: "tasks",
-    menu: ["Tasks", "Inbox"],
+    menu: ["Tasks", "ListChecks", "Agents and tasks"],
     view: lazy(async () => (await import("../operations/tasks.js")).TasksPage),
   },
   {
     id: "users",
-    menu: ["Users and groups", "Users"],
+    menu: ["Users and groups", "Users", "Access"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/users.js")).UsersPage),
   },
   {
     id: "keys",
-    menu: ["Keys", "KeyRound"],
+    menu: ["Keys", "KeyRound", "Access"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/keys.js")).KeysPage),
   },
   {
     id: "zones",
-    menu: ["Zones", "Network"],
+    menu: ["Zones", "Network", "Operations"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/zones.js")).ZonesPage),
   },
   {
     id: "usage",
-    menu: ["Usage", "ChartPie"],
+    menu: ["Usage", "ChartPie", "Operations"],
     administers: "zone",
     hasPath: true,
     view: lazy(async () => (await import("../operations/usage.js")).UsagePage),
   },
   {
     id: "health",
-    menu: ["Health", "CircleAlert"],
+    menu: ["Health", "CircleAlert", "Operations"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/health.js")).HealthPage),
   },
   {
     id: "cluster",
-    menu: ["Cluster", "Server"],
+    menu: ["Cluster", "Server", "Operations"],
     administers: "node",
     view: lazy(async () => (await import("../operations/cluster.js")).ClusterPage),
   },
   {
     id: "jobs",
-    menu: ["Jobs", "ListChecks"],
+    menu: ["Jobs", "Activity", "Operations"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/jobs.js")).JobsPage),
   },
   {
     id: "backups",
-    menu: ["Backups", "Archive"],
+    menu: ["Backups", "Archive", "Operations"],
     administers: "node",
     view: lazy(async () => (await import("../operations/backups.js")).BackupsPage),
   },
   {
     id: "workflows",
-    menu: ["Workflows", "Workflow"],
+    menu: ["Workflows", "Workflow", "Automation"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/workflows.js")).WorkflowsPage),
   },
   {
     id: "webhooks",
-    menu: ["Webhooks", "Webhook"],
+    menu: ["Webhooks", "Webhook", "Automation"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/webhooks.js")).WebhooksPage),
   },
   {
     id: "refusals",
-    menu: ["Refusals", "Ban"],
+    menu: ["Refusals", "Ban", "Access"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/refusals.js")).RefusalsPage),
   },
   {
     id: "sql",
-    menu: ["SQL", "Database"],
+    menu: ["SQL", "Database", "Operations"],
     administers: "zone",
     view: lazy(async () => (await import("../operations/sql.js")).SqlPage),
   },
@@ -149,9 +156,9 @@ export const PAGES = [
 
 /** Returns the pages that the login has a use for. The node decides what each may show. */
 export const menuItems = () =>
-  PAGES.flatMap(({ id, menu, hasPath, administers }) => {
+  PAGES.flatMap(({ id, menu, hasPath, isForWriters, administers }) => {
     const isAllowed = !administers || (isAdmin() && (administers === "zone" || identity.value?.zone === "root"));
-    return menu && isAllowed
-      ? { id, administers, title: menu[0], icon: menu[1], address: href(id, hasPath ? home() : "") }
+    return menu && isAllowed && (!isForWriters || canWrite())
+      ? { id, title: menu[0], icon: menu[1], group: menu[2], address: href(id, hasPath ? home() : "") }
       : [];
   });

@@ -1,11 +1,12 @@
 // The frame around every page: the menu, and the state of the login and the connection.
 
 import { Uploads } from "../files/uploads.js";
+import { followInbox, inboxVersion, waitingCount } from "../inbox/waiting.js";
 import { hasLoginEnded } from "../lib/api.js";
 import { el, icon } from "../lib/dom.js";
 import { capitalised } from "../lib/format.js";
 import { connection, followChanges } from "../lib/live.js";
-import { identity, isAdmin, signOut } from "../lib/login.js";
+import { identity, signOut } from "../lib/login.js";
 import { href, ROOT, route } from "../lib/router.js";
 import { useStore } from "../lib/store.js";
 import { switchTheme } from "../lib/theme.js";
@@ -13,7 +14,7 @@ import { act, Dialog, isDialogOpen, Overlays } from "../ui/overlays.js";
 import { button, pageHead, who } from "../ui/parts.js";
 import { notice, problem } from "../ui/states.js";
 import { h, useEffect, useErrorBoundary, useLayoutEffect, useState } from "../vendor/core.js";
-import { menuItems, PAGES } from "./pages.js";
+import { GROUPS, menuItems, PAGES } from "./pages.js";
 import { openPalette } from "./palette.js";
 import { logo, SignIn } from "./sign-in.js";
 
@@ -26,17 +27,40 @@ function onShortcut(event) {
   openPalette();
 }
 
+function InboxCount() {
+  useStore(inboxVersion);
+  const count = waitingCount();
+  return count && el("span.badge.count", count, el("span.unseen", " waiting"));
+}
+
+/** @param {{current?: string}} props */
+function Menu({ current }) {
+  const byGroup = Map.groupBy(menuItems(), (it) => it.group);
+  /** @param {ReturnType<typeof menuItems>} items */
+  const links = (items) =>
+    items.map((it) =>
+      el(
+        "a",
+        { href: it.address, "aria-current": it.id === current && "page" },
+        icon(it.icon),
+        it.title,
+        it.id === "inbox" && h(InboxCount, {}),
+      ),
+    );
+  const groups = GROUPS.map((group) => {
+    const items = byGroup.get(group);
+    const open = items?.some((it) => it.id === current);
+    return items && el("details", { open }, el("summary", icon("ChevronRight"), group), links(items));
+  });
+  return [links(byGroup.get(undefined) ?? []), groups];
+}
+
 /** @param {{current?: string}} props */
 function Sidebar({ current }) {
   const [isOpen, setOpen] = useState(false);
   const state = useStore(connection);
   const { kind, id = "", zone } = identity.value ?? {};
   useEffect(() => route.subscribe(() => setOpen(false)), []);
-  /** @param {boolean} forAdmins */
-  const links = (forAdmins) =>
-    menuItems()
-      .filter((it) => !!it.administers === forAdmins)
-      .map((it) => el("a", { href: it.address, "aria-current": it.id === current && "page" }, icon(it.icon), it.title));
   return el(
     isOpen ? "header.sidebar.open" : "header.sidebar",
     el("button.button.skip", { onClick: focusPage }, "Skip to the content"),
@@ -62,9 +86,7 @@ function Sidebar({ current }) {
       ),
       zone !== "root" && el("p", `Zone ${zone}`),
       id.endsWith("@root") && el("a", { href: `${ROOT}/console/zones` }, icon("Undo2"), "Back to the root zone"),
-      links(false),
-      isAdmin() && el("p", "Operations"),
-      links(true),
+      h(Menu, { current }),
     ),
     el(
       "div.account",
@@ -115,6 +137,7 @@ export function Shell() {
   const page = PAGES.find((it) => it.id === id);
   useLayoutEffect(() => {
     followChanges();
+    followInbox();
     addEventListener("keydown", onShortcut);
   }, []);
   useLayoutEffect(focusPage, [id]);

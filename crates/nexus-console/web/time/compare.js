@@ -4,8 +4,8 @@ import { zonesAt } from "../activity/zones.js";
 import { PathBar } from "../files/path-bar.js";
 import { get } from "../lib/api.js";
 import { useLoad, usePages } from "../lib/load.js";
-import { canWrite } from "../lib/login.js";
 import { parentOf } from "../lib/paths.js";
+import { useRole } from "../lib/roles.js";
 import { go, href } from "../lib/router.js";
 import { loadDiff } from "../review/node-diff.js";
 import { review, useSelection } from "../review/review.js";
@@ -45,7 +45,7 @@ export function ComparePage({ path, query: { from = "1h", to } }) {
   const suggestions = useLoad(() => get("snapshots"), []).data?.snapshots.map((it) => it.name);
   const selection = useSelection(changes.data);
   // A restore starts from the present, so only a comparison with the present shows what it does.
-  const canRestore = canWrite() && !to && !!changes.data?.length;
+  const canRestore = useRole(changes.data?.map((it) => it.path) ?? []) && !to && !!changes.data?.length;
   return [
     pageHead(
       "Compare",

@@ -4,8 +4,8 @@ import { PathBar } from "../files/path-bar.js";
 import { get } from "../lib/api.js";
 import { el, icon } from "../lib/dom.js";
 import { usePages } from "../lib/load.js";
-import { canWrite } from "../lib/login.js";
-import { relativeTo } from "../lib/paths.js";
+import { parentOf, relativeTo } from "../lib/paths.js";
+import { forEditors } from "../lib/roles.js";
 import { href } from "../lib/router.js";
 import { askToRestore } from "../review/undo.js";
 import { button, name, pageHead, time, who } from "../ui/parts.js";
@@ -15,7 +15,10 @@ import { h } from "../vendor/core.js";
 
 /** @type {(label: string, path: string, at: string) => View} */
 const restoreButton = (label, path, at) =>
-  canWrite() && button(label, () => askToRestore({ path, at, only_deleted: true }), { icon: "Undo2" });
+  forEditors(
+    parentOf(path),
+    button(label, () => askToRestore({ path, at, only_deleted: true }), { icon: "Undo2" }),
+  );
 
 /** @type {(entry: {path: string, kind: string}, folder: string, at: string) => View} */
 const entryLink = ({ path, kind }, folder, at) =>

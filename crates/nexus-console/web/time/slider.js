@@ -6,6 +6,7 @@ import { count, moment } from "../lib/format.js";
 import { usePages } from "../lib/load.js";
 import { canWrite } from "../lib/login.js";
 import { isWithin, relativeTo } from "../lib/paths.js";
+import { useRole } from "../lib/roles.js";
 import { go, here, href } from "../lib/router.js";
 import { askToRestore } from "../review/undo.js";
 import { ask } from "../ui/overlays.js";
@@ -43,6 +44,7 @@ export function Slider({ path, at, isFolder }) {
     [path],
     { watch: path },
   );
+  const canChange = useRole([path]);
   const jump = () =>
     ask("Go to a point in time", {
       fields: { at: { label: "Point", hint: POINT_HINT } },
@@ -77,7 +79,7 @@ export function Slider({ path, at, isFolder }) {
       el("span.grow"),
       at && button("Compare with now", href("compare", path, { from: at }), { icon: "GitCompare" }),
       at &&
-        canWrite() &&
+        canChange &&
         button("Restore this state", () => askToRestore({ path, at }), { icon: "Undo2", style: "primary" }),
       !at &&
         isFolder &&

@@ -2,11 +2,13 @@
 
 import { del, fileUrl, get, post, requestJson } from "../lib/api.js";
 import { el } from "../lib/dom.js";
+import { count } from "../lib/format.js";
 import { RECHECK_MS, usePages } from "../lib/load.js";
 import { canWrite, home } from "../lib/login.js";
+import { forEditors } from "../lib/roles.js";
 import { go, href } from "../lib/router.js";
 import { askToRestore } from "../review/undo.js";
-import { ask, confirmButton, report } from "../ui/overlays.js";
+import { act, ask, confirmButton, report } from "../ui/overlays.js";
 import { button, card, fileLink, pageHead, time, who } from "../ui/parts.js";
 import { loadedTable } from "../ui/table.js";
 
@@ -34,6 +36,15 @@ export const askToFork = (path) =>
     },
     action: (fields) => post("forks", { ...fields, parents: true }).then(() => go(href("files", fields.to))),
   });
+
+/** @param {string} fork */
+async function update(fork) {
+  const { conflicts, left_out } = await post("forks/update", { fork });
+  const kept = conflicts.length ? ` It keeps its own side of ${count(conflicts.length, "conflict")}.` : "";
+  report(
+    `The fork has the changes of its origin.${kept}${left_out.length ? ` Left out: ${left_out.join(", ")}.` : ""}`,
+  );
+}
 
 export function SnapshotsPage() {
   const snapshots = usePages(
@@ -65,7 +76,8 @@ export function SnapshotsPage() {
         Taken: (it) => time(it.time),
         Actions: ({ name, path }) => [
           button("Compare", href("compare", path, { from: name })),
-          canWrite() && [
+          forEditors(
+            path,
             button("Restore", () => askToRestore({ path, at: name })),
             confirmButton(
               "Delete",
@@ -73,7 +85,7 @@ export function SnapshotsPage() {
               "Retention may then remove the versions that only this snapshot protects.",
               () => del("snapshots/{name}", { name, path }),
             ),
-          ],
+          ),
         ],
       }),
       canWrite() && button("Take a snapshot", () => askToSnapshot(home()), { icon: "Camera" }),
@@ -85,13 +97,16 @@ export function SnapshotsPage() {
         Of: (it) => (it.origin_path ? fileLink(it.origin_path) : "Deleted, or out of your reach"),
         By: (it) => who(it.created_by),
         Created: (it) => time(it.created),
-        Actions: ({ path }) =>
-          canWrite() && [
-            button("Review and merge", href("merge", path), { icon: "GitMerge" }),
+        Actions: ({ path, origin_path }) => [
+          origin_path && button("Review and merge", href("merge", path), { icon: "GitMerge" }),
+          forEditors(
+            path,
+            origin_path && button("Update from origin", () => act(() => update(path))),
             confirmButton("Delete", path, "The changes that were not merged stay only in the history.", () =>
               requestJson("DELETE", fileUrl(path, { recursive: true })),
             ),
-          ],
+          ),
+        ],
       }),
       canWrite() && button("Fork a folder", () => askToFork(""), { icon: "GitFork" }),
     ),

@@ -62,12 +62,14 @@ export const pageHead = (title, about, ...actions) =>
 export const card = (title, content, ...actions) =>
   el("section.card", el("header", el("h2.grow", title), actions), content);
 
-/** @type {(label: string, links: [text: string, address: string, isCurrent: boolean][]) => import("preact").VNode} */
+/** @type {(label: string, links: ([text: string, address: string, isCurrent: boolean] | false)[]) => import("preact").VNode} */
 export const tabs = (label, links) =>
   el(
     "nav.tabs",
     { "aria-label": label },
-    links.map(([text, href, isCurrent]) => el("a", { href, "aria-current": isCurrent && "page" }, text)),
+    links
+      .filter((it) => it !== false)
+      .map(([text, href, isCurrent]) => el("a", { href, "aria-current": isCurrent && "page" }, text)),
   );
 
 /** @type {(label: string, checked: boolean, set: (checked: boolean) => void) => import("preact").VNode} */

@@ -21,6 +21,18 @@ pub struct Inspect {
     pub question: Value,
 }
 
+impl Inspect {
+    /// Returns the question that fails unless the caller may write a path.
+    #[must_use]
+    pub fn may_write(path: &str) -> Self {
+        Self {
+            path: path.to_owned(),
+            at: At::latest(),
+            question: "MayWrite".into(),
+        }
+    }
+}
+
 /// The response to [`Inspect`]. It contains no absolute paths.
 #[derive(Serialize, Deserialize)]
 pub struct Finding(pub Value);

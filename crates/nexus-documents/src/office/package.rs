@@ -85,6 +85,11 @@ impl<'b> Package<'b> {
         if self.replaced.contains_key(part) || !self.has(part) {
             return Ok(self.replaced.get(part).cloned());
         }
+        Ok(Some(crate::decode::text(&self.unpack(part)?)))
+    }
+
+    /// Returns the original bytes of a part.
+    pub(super) fn unpack(&mut self, part: &str) -> Result<Vec<u8>> {
         let entry = self.archive.by_name(part).map_err(damaged)?;
         let (size, mut bytes) = (entry.size(), Vec::new());
         self.unpacked += size;
@@ -92,7 +97,7 @@ impl<'b> Package<'b> {
             return Err(too_large("it unpacks to more than 512 MiB"));
         }
         entry.take(size).read_to_end(&mut bytes).map_err(damaged)?;
-        Ok(Some(crate::decode::text(&bytes)))
+        Ok(bytes)
     }
 
     pub(super) fn replace(&mut self, part: &str, xml: String) {

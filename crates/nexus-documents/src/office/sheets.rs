@@ -18,7 +18,17 @@ use super::{convert, damaged, graphics};
 use crate::markdown::{Cell, one_line, table};
 use crate::{TEXT_BYTES_MAX, check_length, end_paragraph, omitted};
 
-pub(super) fn text(mut package: Package<'_>) -> Result<String> {
+pub(super) type Workbook<'b> = Xlsx<Cursor<&'b [u8]>>;
+
+pub(super) fn text(package: Package<'_>) -> Result<String> {
+    text_with(package, |workbook, sheet| cells(workbook, sheet).map(table))
+}
+
+/// Returns the text of a workbook, in which `write` writes the cells of each sheet.
+pub(super) fn text_with(
+    mut package: Package<'_>,
+    write: impl Fn(&mut Workbook<'_>, &str) -> Result<String, XlsxError>,
+) -> Result<String> {
     let main = package.main_part("xl/workbook.xml")?;
     let links = package.links(&main)?;
     let parts: HashMap<String, &str> = package.query(&main, |root| {
@@ -31,8 +41,8 @@ pub(super) fn text(mut package: Package<'_>) -> Result<String> {
     let mut text = String::new();
     for name in workbook.sheet_names() {
         text += &format!("## {name}\n\n");
-        match cells(&mut workbook, &name) {
-            Ok(cells) => text += &table(cells),
+        match write(&mut workbook, &name) {
+            Ok(cells) => text += &cells,
             Err(XlsxError::NotAWorksheet(_)) => {}
             Err(_) if parts.len() > 1 => text += &omitted("damaged sheet"),
             Err(cause) => return Err(damaged(cause).with("sheet", name)),
@@ -67,7 +77,7 @@ fn shift_strings(package: &mut Package<'_>) -> Result<()> {
 }
 
 /// Reads the cells of a sheet. It stops after their table would exceed [`TEXT_BYTES_MAX`].
-fn cells(workbook: &mut Xlsx<Cursor<&[u8]>>, sheet: &str) -> Result<Vec<Cell>, XlsxError> {
+pub(super) fn cells(workbook: &mut Workbook<'_>, sheet: &str) -> Result<Vec<Cell>, XlsxError> {
     let is_1904 = workbook.has_1904_epoch();
     let mut reader = workbook.worksheet_cells_reader(sheet)?;
     let (mut cells, mut formats, mut size) = (Vec::new(), HashMap::new(), 0);

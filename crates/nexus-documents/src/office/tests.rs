@@ -321,3 +321,61 @@ fn an_xls_file_has_formatted_values_and_hidden_rows() {
         "## Hours\n\n| Postcode | Worked |\n| --- | --- |\n| 01067 | 37:30:00 |\n\n"
     );
 }
+
+#[test]
+fn a_workbook_is_compared_by_its_cells_formulas_and_embedded_files() {
+    let main = format!("xmlns='{OOXML}/spreadsheetml/2006/main'");
+    let workbook = format!(
+        "<workbook {main} NS><sheets><sheet name='Fees' sheetId='1' state='hidden' r:id='s.xml'/>\
+         </sheets></workbook>"
+    );
+    let sheet = format!(
+        "<worksheet {main}><sheetData><row r='2'><c r='A2' t='inlineStr'><is><t>1</t></is></c>\
+         <c r='B2'><v>1.5</v></c><c r='AA2'><f>B2*2</f><v>3</v></c></row></sheetData></worksheet>"
+    );
+    let bytes = pack(&[
+        (
+            "_rels/.rels",
+            &links(&[("officeDocument", "xl/workbook.xml")]),
+        ),
+        ("xl/workbook.xml", &workbook),
+        (
+            "xl/_rels/workbook.xml.rels",
+            &links(&[("worksheet", "s.xml")]),
+        ),
+        ("xl/s.xml", &sheet),
+        ("xl/vbaProject.bin", "macro"),
+    ]);
+    let text = crate::comparable_text(Format::Office, &bytes).unwrap();
+    for expected in [
+        "Fees!A2: \"1\"\nFees!B2: 1.5\nFees!AA2: =B2*2 → 3\n",
+        "Hidden sheet: Fees\n",
+        "xl/vbaProject.bin: [5 bytes, BLAKE3 ",
+    ] {
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn fingerprints_change_with_everything_but_the_text_of_the_body() {
+    let of = |body: &str, comment: &str| {
+        let bytes = pack(&[("word/document.xml", body), ("word/comments.xml", comment)]);
+        crate::fingerprints(Format::Office, &bytes).unwrap()
+    };
+    let (body, comment) = ("<w:r><w:t>1</w:t></w:r>", "<w:t>Yes</w:t>");
+    let before = of(body, comment);
+    assert_eq!(of("<w:r><w:t>9</w:t></w:r>", comment), before);
+    for (after, what) in [
+        (
+            of("<w:r><w:vanish/><w:t>9</w:t></w:r>", comment),
+            "formatting",
+        ),
+        (of(body, "<w:t>No</w:t>"), "comments"),
+    ] {
+        let changed = Vec::from_iter(after.lines().filter(|line| !before.contains(line)));
+        assert!(
+            changed.len() == 1 && changed[0].contains(what),
+            "{changed:?}"
+        );
+    }
+}

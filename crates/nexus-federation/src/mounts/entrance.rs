@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use nexus_api::crossing::Rewriter;
-use nexus_api::{Batch, GetSharing, Merge, Operation, Remove, Rename, Restore, Right, Undo};
+use nexus_api::{
+    Batch, GetSharing, Merge, Operation, Remove, Rename, Restore, Right, Undo, UpdateFork,
+};
 use nexus_dispatch::requests::{Feed, RemoveDirectory, Watch, WatchStart};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
 use nexus_fs::Ino;
@@ -40,9 +42,14 @@ impl Site {
         if !names::is_peer(&guest.from) {
             idempotency::unpack(&mut caller);
         }
+        let is_update = request.get::<UpdateFork>().is_some();
+        let stale = self
+            .follow_subfork(&caller.context, (&top, Ino(directory)), is_update)
+            .await;
         let may_revive = may_revive(&request);
         let is_change = request.row.right == Right::Change;
         let mut answer = self.enter(top.clone(), home, caller, request).await?;
+        answer.warnings.extend(stale);
         if is_change && directory == Ino::ROOT.0 && may_revive != Some(true) {
             self.check_not_removed()
                 .await

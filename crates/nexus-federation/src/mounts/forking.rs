@@ -8,24 +8,25 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nexus_api::crossing::{Outward, Rewriter};
-use nexus_api::path::{below, is_within};
+use nexus_api::path::is_within;
+use nexus_api::proposal_paths::{self, SUBFORK_MARK};
 use nexus_api::run_forks::{SUBFORK, subfork_of, subfork_path};
-use nexus_api::{Changed, MakeFork, Merge, MergeReport, Right, ask};
-use nexus_fs::{ForkOptions, Ino, MergeOptions, MountPoint, RemoveOptions};
+use nexus_api::{Changed, MakeFork, Merge, MergeReport, ask};
+use nexus_fs::{ForkOptions, Ino, MountPoint, RemoveOptions};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::guest::mount_ended;
 use nexus_service_api::{Context, Principal, Revocation};
 use serde_json::Value;
 
-use crate::mounts::mapping::{Mapping, Side, rebase};
+use crate::mounts::mapping::{Mapping, Side};
 use crate::mounts::names;
+use crate::mounts::reviewing::{Part, selection_in, subfork_call};
 use crate::mounts::space::Point;
 use crate::records::{MountRecord, Reference, ReferenceKind};
 use crate::site::Site;
 use crate::state::Federation;
 use crate::transport::calls::{Call, encode};
-use crate::transport::claim::Claim;
 use crate::transport::messages::{ForkCall, SubforkMerge};
 use crate::transport::sent::{Proto, SentContext};
 
@@ -40,13 +41,18 @@ impl MountRecord {
         self.reference.starts_with(SUBFORK) && self.directory == subfork_path(&self.reference)
     }
 
+    /// Returns whether the mount is a subfork of a proposal.
+    pub(crate) fn is_of_proposal(&self) -> bool {
+        self.is_subfork() && proposal_paths::contains(&self.directory)
+    }
+
     pub(crate) fn can_be_forked(&self) -> bool {
         self.is_subzone() || self.is_subfork()
     }
 }
 
 /// Returns what translates the paths of a mounted zone into paths below `outer`.
-fn mapping(mount: &MountRecord, outer: &str) -> Arc<dyn Rewriter> {
+pub(super) fn mapping(mount: &MountRecord, outer: &str) -> Arc<dyn Rewriter> {
     Arc::new(Mapping {
         outer: outer.to_owned(),
         inner: mount.directory.clone(),
@@ -93,7 +99,7 @@ impl Federation {
         self.remove_fork(&subfork_path(reference)).await
     }
 
-    async fn remove_fork(&self, path: &str) -> Result<()> {
+    pub(crate) async fn remove_fork(&self, path: &str) -> Result<()> {
         let options = RemoveOptions {
             recursive: true,
             ..RemoveOptions::default()
@@ -112,6 +118,7 @@ impl Site {
         match call {
             ForkCall::Create { id, origin } => self.make_subfork(&id, &origin).await.map(encode),
             ForkCall::Merge(merge) => self.merge_as_guest(*merge).await.map(Proto).map(encode),
+            ForkCall::Review(review) => self.review_as_guest(*review).await.map(Proto).map(encode),
             ForkCall::HasUndone(commit) => {
                 let files = self.state.files(&Context::system());
                 let is_undone = files.has_undone_merge(commit).await?
@@ -164,13 +171,18 @@ impl Site {
             parents: request.parents,
             durability: request.durability,
         };
-        let inodes = mounts.iter().map(|it| Ino(it.ino)).collect();
+        // A proposal reads through the mounts that it cannot fork.
+        let is_proposal = proposal_paths::contains(&request.to);
+        let inodes = match proposal_paths::ordinary(&request.to) {
+            "/" => points.iter().map(|it| it.ino).collect(),
+            _ => mounts.iter().map(|it| Ino(it.ino)).collect(),
+        };
         let made = files
             .fork_with_mounts(&request.from, &request.to, options, inodes)
             .await?;
         let root = made.stat.as_ref().map(|stat| stat.ino);
         for origin in &mounts {
-            if let Err(error) = self.mount_subfork(who, root, origin).await {
+            if let Err(error) = self.mount_subfork(who, root, origin, is_proposal).await {
                 let error = mapping(origin, &request.from).error(error);
                 if state.remove_fork(&request.to).await.is_err() {
                     return Err(error.with("incomplete_fork", true).outcome_unknown());
@@ -187,13 +199,15 @@ impl Site {
         who: &Context,
         fork: Option<Ino>,
         origin: &MountRecord,
+        is_proposal: bool,
     ) -> Result<()> {
         let (state, fork) = (&self.state, fork.ok_or_else(mount_ended)?);
         let point = state
             .files(who)
             .inode_in_fork(fork, Ino(origin.ino))
             .await?;
-        let id = [SUBFORK, &state.random()].concat();
+        let mark = if is_proposal { SUBFORK_MARK } else { "" };
+        let id = [SUBFORK, mark, &state.random()[mark.len()..]].concat();
         let mount = MountRecord {
             ino: point.ok_or_else(mount_ended)?.0,
             reference: id.clone(),
@@ -271,11 +285,13 @@ impl Site {
         Ok(false)
     }
 
-    /// Merges a fork and its subforks, unless a dry run finds a conflict in any of their zones.
+    /// Merges a fork and its subforks, unless a dry run finds a conflict in any of their zones. With
+    /// `is_private`, the caller has reviewed a fork that they cannot open.
     pub(crate) async fn merge_with_subzones(
         &self,
         who: &Context,
-        request: Merge,
+        mut request: Merge,
+        is_private: bool,
     ) -> Result<MergeReport> {
         if !who.fences.is_empty() {
             return Err(Error::unsupported(
@@ -283,15 +299,19 @@ impl Site {
                  without the fence",
             ));
         }
-        let report = self.merge_each_zone(who, dry(&request), false).await?;
+        Box::pin(self.add_digests(who, &mut request, is_private)).await?;
+        let report = self
+            .merge_each_zone(who, dry(&request), false, is_private)
+            .await?;
         if request.dry_run || report.conflicts.iter().any(|it| !it.resolved) {
             return Ok(report);
         }
         if may_contain_move(&report) {
-            self.merge_each_zone(who, dry(&request), true).await?;
+            self.merge_each_zone(who, dry(&request), true, is_private)
+                .await?;
         }
         let hint = "some zones may have been merged; merge again for the rest";
-        let merged = self.merge_each_zone(who, request, false).await;
+        let merged = self.merge_each_zone(who, request, false, is_private).await;
         merged.map_err(|error| error.with("hint", hint).outcome_unknown())
     }
 
@@ -302,15 +322,27 @@ impl Site {
         who: &Context,
         mut request: Merge,
         keeps_roles: bool,
+        is_private: bool,
     ) -> Result<MergeReport> {
+        let subforks = self.subforks_to_merge(who, &request, is_private).await?;
+        let moves = match request.only.is_some() && !subforks.is_empty() {
+            true => self.moves_of(who, &request, &subforks, is_private).await?,
+            false => Vec::new(),
+        };
         let mut parts = Vec::new();
-        for (subfork, target) in self.subforks_to_merge(who, &request).await? {
+        for part in &subforks {
+            let mut there = part.take_request(&mut request);
+            there.only = selection_in(part, &moves, &mut request.only)?;
             parts.push(
-                self.merge_subfork(who, &subfork, &target, &mut request, keeps_roles)
+                self.merge_subfork(who, part, there, keeps_roles, is_private)
                     .await?,
             );
         }
-        let mut report = self.merge_here(who, &request).await?;
+        let files = self.state.files(who);
+        let mut report: MergeReport = files
+            .merge_without_mounts(&request, is_private)
+            .await?
+            .into();
         if !(request.dry_run || report.applied) {
             return Err(Error::conflict(
                 "another writer caused a conflict during the merge",
@@ -377,30 +409,29 @@ impl Site {
     }
 
     pub(crate) async fn merge_here(&self, who: &Context, request: &Merge) -> Result<MergeReport> {
-        let options = MergeOptions {
-            into: request.into.clone(),
-            strategy: request.strategy,
-            dry_run: request.dry_run,
-            durability: request.durability,
-        };
         let files = self.state.files(who);
-        let merged = files.merge_without_mounts(&request.fork, options, &request.resolutions);
-        merged.await.map(Into::into)
+        files
+            .merge_without_mounts(request, false)
+            .await
+            .map(Into::into)
     }
 
     /// Returns each subfork of a fork, and the mount point that it is merged into.
-    async fn subforks_to_merge(
+    pub(super) async fn subforks_to_merge(
         &self,
         who: &Context,
         request: &Merge,
-    ) -> Result<Vec<(Arc<MountRecord>, Point)>> {
+        is_private: bool,
+    ) -> Result<Vec<Part>> {
+        let system = Context::system();
+        let who = if is_private { &system } else { who };
         let (state, files) = (&self.state, self.state.files(who));
         let (points, mut pairs) = (files.mounts_to_fork(&request.fork).await?, Vec::new());
         if points.is_empty() {
             return Ok(pairs);
         }
         let mut probe = dry(request);
-        probe.resolutions.clear();
+        (probe.resolutions, probe.reviewed, probe.only) = (Vec::new(), None, None);
         let sides = self.merge_here(who, &probe).await?;
         let mut targets = files.mounts_to_fork(&sides.into).await?;
         targets.retain(|it| !is_within(&it.path, &sides.fork));
@@ -415,7 +446,8 @@ impl Site {
                     mount: state.mount(target.ino.0)?,
                     site: Arc::new(self.clone()),
                 };
-                Some((state.mount(point.ino.0)?, target))
+                let subfork = state.mount(point.ino.0)?;
+                Some(Part { subfork, target })
             });
             pairs.push(pair.ok_or_else(|| {
                 Error::conflict(
@@ -427,81 +459,77 @@ impl Site {
         Ok(pairs)
     }
 
-    /// Merges one subfork, and takes the resolutions that concern it out of the request.
     async fn merge_subfork(
         &self,
         who: &Context,
-        subfork: &MountRecord,
-        target: &Point,
-        request: &mut Merge,
+        part: &Part,
+        request: Merge,
         keeps_roles: bool,
+        is_private: bool,
     ) -> Result<MergeReport> {
-        let mut there = request.clone();
-        there.fork.clone_from(&subfork.directory);
-        there.into = Some(target.mount.directory.clone());
-        there
-            .resolutions
-            .retain_mut(|it| rebase(&mut it.path, &target.path, &target.mount.directory));
-        request
-            .resolutions
-            .retain(|it| below(&it.path, &target.path).is_none());
-        let merge = Box::new(SubforkMerge {
-            fork: subfork.reference.clone(),
-            into: target.mount.reference.clone(),
-            claim: Claim::within_cluster(who, target, Right::Change).await?,
-            who: SentContext(who.clone()),
-            request: Proto(there),
-            keeps_roles,
-        });
-        let zone = subfork.label().ok_or_else(mount_ended)?;
+        let (mut merge, refusal) = subfork_call(who, part, request, is_private).await?;
+        merge.keeps_roles = keeps_roles;
+        merge.request.0.dry_run |= refusal.is_some();
+        let zone = part.subfork.label().ok_or_else(mount_ended)?;
         let merged = self
             .call::<Proto<MergeReport>>(&zone, Call::Fork(ForkCall::Merge(merge)))
             .await;
-        let mapping = mapping(&target.mount, &target.path);
-        let Proto(mut report) = merged.map_err(|error| mapping.error(error))?;
-        report.outward(&mapping)?;
-        Ok(report)
+        let mapping = mapping(&part.target.mount, &part.target.path);
+        match (merged, refusal) {
+            (Ok(Proto(report)), Some(_)) if is_empty(&report) => Ok(report),
+            (_, Some(refusal)) => Err(refusal),
+            (merged, None) => {
+                let Proto(mut report) = merged.map_err(|error| mapping.error(error))?;
+                report.outward(&mapping)?;
+                Ok(report)
+            }
+        }
     }
 
-    async fn merge_as_guest(&self, merge: SubforkMerge) -> Result<MergeReport> {
-        let (SentContext(mut who), Proto(mut request)) = (merge.who, merge.request);
-        // A later `sync` would not know of this commit.
-        request.durability = nexus_kernel::Durability::Sync;
+    /// Admits the guest of a call to a subfork and its target together, and returns it with its request.
+    pub(super) async fn admit_to_both<R>(&self, call: SubforkMerge<R>) -> Result<(Context, R)> {
+        let (SentContext(mut who), Proto(request)) = (call.who, call.request);
         let into = self
             .state
             .references
-            .get(&merge.into)
+            .get(&call.into)
             .ok_or_else(mount_ended)?;
         let both = Reference {
-            id: format!("{}+{}", merge.fork, merge.into),
+            id: format!("{}+{}", call.fork, call.into),
             directory: Ino::ROOT.0,
             ..Reference::clone(&into)
         };
-        merge.claim.admit(&self.state, &both, &mut who).await?;
+        call.claim.admit(&self.state, &both, &mut who).await?;
+        Ok((who, request))
+    }
+
+    async fn merge_as_guest(&self, merge: SubforkMerge<Merge>) -> Result<MergeReport> {
+        let (keeps_roles, is_private) = (merge.keeps_roles, merge.is_private);
+        let (who, mut request) = self.admit_to_both(merge).await?;
+        // A later `sync` would not know of this commit.
+        request.durability = nexus_kernel::Durability::Sync;
         self.check_last_merge(&who, &request).await?;
         match self
-            .merge_each_zone(&who, request.clone(), merge.keeps_roles)
+            .merge_each_zone(&who, request.clone(), keeps_roles, is_private)
             .await
         {
             // The caller needs no role in a subzone in which the fork changes nothing.
             Err(error) if matches!(error.kind(), Kind::PermissionDenied | Kind::NotFound) => {
                 match self
-                    .merge_each_zone(&Context::system(), dry(&request), false)
+                    .merge_each_zone(&Context::system(), dry(&request), false, false)
                     .await
                 {
-                    Ok(it)
-                        if it.changes.is_empty()
-                            && it.conflicts.is_empty()
-                            && it.backups.is_empty() =>
-                    {
-                        Ok(it)
-                    }
+                    Ok(it) if is_empty(&it) => Ok(it),
                     _ => Err(error),
                 }
             }
             merged => merged,
         }
     }
+}
+
+fn is_empty(report: &MergeReport) -> bool {
+    report.changes.is_empty() && report.conflicts.is_empty() && report.backups.is_empty()
 }
 
 /// Returns the paths of the target that the fork has removed, even if a conflict keeps them.

@@ -52,6 +52,8 @@ pub(crate) enum Side {
     },
     /// Reverses an `Entrance`, for a request that a follower passes on to the leader's entrance.
     Exit { home: String },
+    /// Leads into a proposal. The caller also sees the shared tree, whose paths stay as they are.
+    Proposal,
 }
 
 impl Mapping {
@@ -114,7 +116,7 @@ impl Rewriter for Mapping {
     fn point(&self) -> Option<u64> {
         match self.side {
             Side::MountPoint { ino, .. } => ino,
-            Side::Entrance { .. } | Side::Exit { .. } => None,
+            Side::Entrance { .. } | Side::Exit { .. } | Side::Proposal => None,
         }
     }
 
@@ -130,7 +132,7 @@ impl Rewriter for Mapping {
             )
             .with("answer", shown(path)));
         }
-        Ok(rebase(path, &self.inner, &self.outer))
+        Ok(rebase(path, &self.inner, &self.outer) || matches!(self.side, Side::Proposal))
     }
 
     fn diff(&self, text: &mut String) {
@@ -184,7 +186,10 @@ impl Rewriter for Mapping {
 
     fn error(&self, mut error: Error) -> Error {
         for (name, value) in error.context_mut() {
-            if PATH_FACTS.contains(&name) && value.starts_with('/') {
+            if matches!(self.side, Side::Proposal) {
+                let inside = value.replace(&format!("{}/", self.inner), "/");
+                *value = inside.replace(&self.inner, "/");
+            } else if PATH_FACTS.contains(&name) && value.starts_with('/') {
                 if !rebase(value, &self.inner, &self.outer) {
                     value.clone_from(&self.outer);
                 }

@@ -110,12 +110,8 @@ impl Site {
         match call {
             MoveCall::Describe(inos) => self.describe_own(inos).await.map(encode),
             MoveCall::CheckDirectory(inos) => {
-                if state
-                    .references
-                    .all()
-                    .values()
-                    .any(|it| inos.contains(&it.directory))
-                {
+                let references = state.references.all();
+                if references.values().any(|it| inos.contains(&it.directory)) {
                     let message = "a directory that is mounted elsewhere cannot be renamed to another \
                                    zone; unmount it first";
                     return Err(Error::unsupported(message).with(ZONE_MOUNT, true));
@@ -166,6 +162,7 @@ impl Site {
                 let top = self.top_in_tree();
                 for save in &mut saves {
                     self.qualify(&mut save.author);
+                    save.merged_by.iter_mut().for_each(|it| self.qualify(it));
                     if let Some(path) = &mut save.path {
                         rebase(path, "/", &top);
                     }

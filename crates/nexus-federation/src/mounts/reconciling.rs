@@ -45,6 +45,7 @@ impl Site {
         }
         self.release_removed_mounts().await;
         self.sweep_inheritance().await;
+        self.sweep_proposals().await;
         if let Err(error) = self.send_erase_notices().await {
             tracing::warn!(%error, "another zone still has earlier versions of a forgotten file; will retry");
         }

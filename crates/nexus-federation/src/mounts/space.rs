@@ -116,6 +116,7 @@ impl Point {
         if !request.policy.at_mount.crosses() {
             return Err(self.not_reached(&request));
         }
+        self.check_may_propose(&caller.context, &request)?;
         if let (Some(why), Target::Zone(_)) =
             (request.get_mut::<ExplainAccess>(), &self.mount.target)
         {

@@ -242,6 +242,7 @@ impl Place {
             .check_split(&self.path)
             .await?;
         self.site.check_not_mounted_elsewhere(top).await?;
+        Box::pin(self.site.close_idle_proposals(crate::proposals::IN_USE)).await?;
         forks::check(&self.site, top, kind).await?;
         let name = name.unwrap_or_else(|| name_after(&self.written));
         if name.is_empty() {

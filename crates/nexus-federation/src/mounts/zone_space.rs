@@ -74,6 +74,9 @@ impl Space for Site {
         let Some((point, rest)) = files.mount_on(path, When::Latest, enters).await? else {
             return Ok(None);
         };
+        if let Some(inherited) = self.inherited_point(&point).await? {
+            return Ok(Some((inherited, rest)));
+        }
         let split = self.state.mount(point.ino.0).and_then(|mount| mount.split);
         let is_own = match when {
             When::Revision(revision) | When::Operation(revision) => {
@@ -97,15 +100,19 @@ impl Space for Site {
         let points = points
             .into_iter()
             .filter_map(|point| self.point_at(point).ok());
-        Ok((top, points.collect()))
+        let mut points: Vec<Point> = points.collect();
+        points.extend(self.inherited_points(who, &top).await?);
+        points.sort_by(|one, other| one.path.split('/').cmp(other.path.split('/')));
+        Ok((top, points))
     }
 
     async fn point(&self, who: &Context, ino: u64) -> Result<Point> {
         // Hidden, removed and ended mounts look alike, so that numbers cannot be probed.
         match self.state.files(who).mount_point(Ino(ino)).await {
             Ok(point) if self.state.mount(ino).is_some() => self.point_at(point),
+            Ok(point) => self.inherited_point(&point).await?.ok_or_else(mount_ended),
             Err(error) if error.kind() != nexus_kernel::Kind::NotFound => Err(error),
-            _ => Err(mount_ended()),
+            Err(_) => Err(mount_ended()),
         }
     }
 }

@@ -33,12 +33,13 @@ impl Router {
         let (router, caller) = (self.clone(), caller.clone());
         Box::pin(run_to_completion(async move {
             let is_batch = request.get::<Batch>().is_some();
-            let steps = if is_batch {
-                request.into_inner::<Batch>().steps
+            let (steps, if_match) = if is_batch {
+                (request.into_inner::<Batch>().steps, None)
             } else {
                 let Rename {
                     from,
                     to,
+                    if_match,
                     replace,
                     parents,
                     durability,
@@ -49,9 +50,9 @@ impl Router {
                     parents,
                     durability,
                 };
-                vec![BatchStep::Rename { from, to, options }]
+                (vec![BatchStep::Rename { from, to, options }], if_match)
             };
-            let mut changes = Box::pin(router.transact(&caller, &steps)).await?;
+            let mut changes = Box::pin(router.transact(&caller, &steps, if_match)).await?;
             Ok(match is_batch {
                 true => AnyAnswer::new(BatchChanged { changes }),
                 false => AnyAnswer::new(changes.swap_remove(0)),
@@ -94,7 +95,12 @@ impl Router {
         error.with(ONE_TREE, true)
     }
 
-    async fn transact(&self, caller: &Caller, steps: &[BatchStep]) -> Result<Vec<Changed>> {
+    async fn transact(
+        &self,
+        caller: &Caller,
+        steps: &[BatchStep],
+        if_match: Option<String>,
+    ) -> Result<Vec<Changed>> {
         if steps.len() > BATCH_STEPS_MAX {
             return Err(
                 Error::limit("a batch can have at most 10000 steps; split it")
@@ -103,7 +109,10 @@ impl Router {
         }
         let (begun, mut attempts) = (Instant::now(), 1);
         loop {
-            let plan = self.plan_parts(caller, steps).await.map_err(not_applied)?;
+            let plan = self
+                .plan_parts(caller, steps, if_match.clone())
+                .await
+                .map_err(not_applied)?;
             let transaction = Transaction {
                 router: self,
                 caller,

@@ -6,13 +6,14 @@ use std::iter::repeat;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use nexus_api::crossing::Parts;
-use nexus_api::path::is_within;
+use nexus_api::path::{below, is_within};
 use nexus_api::{
     BatchStep, FileKind, GetMetadata, GetTags, MoveOptions, Precondition, Replace, SpecialFile,
     Stat, StatPath, WriteOptions, ZONE_MOUNT, ask,
 };
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{OpenFile, ReadOptions};
+use nexus_fs::Fingerprint;
 use nexus_fs::across_zones::{Move, TAG, Transfer};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
@@ -55,6 +56,8 @@ pub(super) struct Plan {
     /// The sources, visible to the caller, of the moves between the zones of one tree.
     pub in_tree: Vec<Destination>,
     moved_bytes: u64,
+    /// The precondition on the source, if the only step is a rename.
+    if_match: Option<String>,
 }
 
 /// How an entry gets to another zone.
@@ -163,6 +166,16 @@ impl Plan {
         Ok(())
     }
 
+    /// A zone's part has no place for the precondition, so only a move between zones can check it.
+    fn check_unconditional(&self) -> Result<()> {
+        match self.if_match {
+            None => Ok(()),
+            Some(_) => Err(Error::unavailable(
+                "a mount point changed during the rename; try again",
+            )),
+        }
+    }
+
     fn count(&mut self, bytes: u64) -> Result<()> {
         self.moved_bytes += bytes;
         if self.moved_bytes <= MOVED_BYTES_MAX {
@@ -230,7 +243,12 @@ impl Source {
 
 impl Router {
     #[compile_once]
-    pub(super) async fn plan_parts(&self, caller: &Caller, steps: &[BatchStep]) -> Result<Plan> {
+    pub(super) async fn plan_parts(
+        &self,
+        caller: &Caller,
+        steps: &[BatchStep],
+        if_match: Option<String>,
+    ) -> Result<Plan> {
         let node = &self.space.site().node;
         if node.has_older_member(crate::Feature::Transactions).await {
             return Err(refusal(
@@ -239,6 +257,7 @@ impl Router {
             ));
         }
         let (who, mut plan) = (&caller.context, Plan::default());
+        plan.if_match = if_match;
         let located = self
             .locate_zones(caller, paths_of(steps, &who.fences))
             .await;
@@ -258,6 +277,7 @@ impl Router {
             };
             let (old, new, moves) = (next(), next(), matches!(step, BatchStep::Rename { .. }));
             if old.route == new.route {
+                plan.check_unconditional()?;
                 plan.add(new, position, step.clone(), None)?;
                 continue;
             }
@@ -321,6 +341,9 @@ impl Router {
             }
             let entries = self.read_entries(who, &sources[0], plan).await?;
             sources.extend(entries);
+        }
+        if let Some(expected) = &plan.if_match {
+            check_matches(sources, expected)?;
         }
         if way != Way::Copy {
             self.record_moves(who, ends, sources, plan).await?;
@@ -391,6 +414,15 @@ impl Router {
         source.content = pieces.concat().into();
         Ok(())
     }
+}
+
+/// The removal of each source requires the revision that was read, so the result holds at the commit.
+fn check_matches(sources: &[Source], expected: &str) -> Result<()> {
+    let top = &sources[0].from;
+    let listing = sources
+        .iter()
+        .filter_map(|it| Some((below(&it.from, top).unwrap_or_default(), it.stat.as_ref()?)));
+    Fingerprint::of_listing(&Vec::from_iter(listing)).check_is(expected, top)
 }
 
 fn check_movable(stat: &Stat, way: Way) -> Result<()> {

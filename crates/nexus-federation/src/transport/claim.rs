@@ -142,7 +142,8 @@ impl Claim {
             groups: groups(shares, who)?,
             delegation: delegation.map(|chain| (Actor::of(&chain.from), chain.agents)),
             on_behalf_of: context.on_behalf_of.as_deref().map(str::to_owned),
-            key_may_write: who.rights > Rights::ReadOnly,
+            key_may_write: who.rights > Rights::ReadOnly
+                && (who.proposal().is_none() || point.mount.is_of_proposal()),
             is_read_only_mount: point.mount.read_only || who.guest().is_some_and(|it| it.read_only),
             prefixes,
             depth: who.guest().map_or(0, |guest| guest.depth) + 1,

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use nexus_api::{
-    AskSql, Consistency, ErasePath, EraseReport, Merge, Operation, Quota, Role, Row, Snapshot, Verb,
+    AskSql, Consistency, ErasePath, EraseReport, Merge, Operation, Quota, ReviewMerge, Role, Row,
+    Snapshot, Verb,
 };
 use nexus_dispatch::Request;
 use nexus_fs::Load;
@@ -68,24 +69,29 @@ pub(crate) enum ForkCall {
         id: String,
         origin: String,
     },
-    Merge(Box<SubforkMerge>),
+    Merge(Box<SubforkMerge<Merge>>),
+    Review(Box<SubforkMerge<ReviewMerge>>),
     /// Asks the parent for the fork that has this subfork.
     Whole(String),
     /// Asks a subzone whether it, or one of its own, has undone this merge from before its split.
     HasUndone(u64),
 }
 
-/// A merge between the directories of two references, by the guest that `claim` describes.
+/// A merge between the directories of two references, or its review, by the guest that `claim` describes.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct SubforkMerge {
+#[serde(bound = "R: nexus_proto::Wire + Clone")]
+pub(crate) struct SubforkMerge<R> {
     pub fork: String,
     pub into: String,
     pub claim: Claim,
     pub who: SentContext,
-    pub request: Proto<Merge>,
+    pub request: Proto<R>,
     /// Whether this dry run fails if it would remove an entry that has roles.
     #[serde(default)]
     pub keeps_roles: bool,
+    /// Whether the guest reviews a fork that it cannot open.
+    #[serde(default)]
+    pub is_private: bool,
 }
 
 /// A call about the mount that holds a reference.

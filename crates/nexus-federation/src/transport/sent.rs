@@ -24,6 +24,8 @@ pub struct SentPrincipal {
     prefix: Option<String>,
     expires: Option<i64>,
     guest: Option<Box<SentGuest>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    proposal: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -88,10 +90,12 @@ impl From<&Principal> for SentPrincipal {
             id: who.id.clone(),
             key_id: who.key_id.clone(),
             zone: who.zone.clone(),
-            rights: who.rights,
+            // The right to write in a proposal does not travel, because the receiver may not confine it.
+            rights: who.proposal().map_or(who.rights, |_| Rights::ReadOnly),
             prefix: who.prefix.clone(),
             expires: who.expires.map(|end| end.0),
             guest: SentGuest::of(who),
+            proposal: who.proposal().map(str::to_owned),
         }
     }
 }
@@ -117,7 +121,7 @@ impl SentPrincipal {
                     .visiting(guest.into_guest())
                     .with_home(placement, home)
             }
-            None => principal,
+            None => principal.proposing(self.proposal.as_deref()),
         }
     }
 }

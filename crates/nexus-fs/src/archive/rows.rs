@@ -14,6 +14,7 @@ use crate::content::{CONTENT_BYTES_MAX, Delta};
 use crate::coordination::locks;
 use crate::coordination::locks::is_lock_name;
 use crate::etag::{Etag, HashAlgorithm};
+use crate::forks::epochs::{ConflictRecord, SpanRecord, UpdateRecord};
 use crate::forks::pins::MergedRecord;
 use crate::forks::{PartRecord, in_part, is_forked};
 use crate::history::feed;
@@ -251,7 +252,23 @@ impl ZoneRows {
                 for merge in &merged.recent {
                     self.revision(merge.base.max(merge.commit))?;
                 }
+                for merge in &merged.partial {
+                    self.revision(merge.base.max(merge.commit).max(merge.merged))?;
+                }
                 number_then(key).and_then(|(_, target)| number(target).map(drop))
+            }
+            b'u' => {
+                self.stamped(key).and_then(number)?;
+                self.revision(decode::<UpdateRecord>(value)?.base)
+            }
+            b'o' => {
+                self.stamped(key).and_then(number_then)?;
+                self.revision(decode::<SpanRecord>(value)?.since)
+            }
+            b'c' => {
+                let (_, entry) = number_then(key)?;
+                number(number_then(entry)?.1)?;
+                self.revision(decode::<ConflictRecord>(value)?.base.max(1))
             }
             b'n' => number(key).and_then(|_| workspaces::check_row(value)),
             b'p' => number(key).and_then(|number| self.part(number, value)),

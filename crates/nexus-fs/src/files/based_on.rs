@@ -8,7 +8,7 @@ use nexus_resources::memory;
 
 use crate::etag::Etag;
 use crate::files::writes::{REWRITES_MAX, busy};
-use crate::history::fork::{MERGE_TEXT_BYTES_MAX, Merged, as_text, merge_texts};
+use crate::history::fork::{MERGE_TEXT_BYTES_MAX, Merged, merge_texts};
 use crate::history::log::LogQuery;
 use crate::session::Session;
 use crate::types::{At, Changed, FileBytes, Precondition, WriteOptions};
@@ -34,8 +34,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `Conflict`, with the fact `current_etag`, if both sides changed the same lines, if one of
-    /// the contents is not UTF-8 text of at most [`MERGE_TEXT_BYTES_MAX`] bytes, or if `base` is
+    /// `Conflict`, with the fact `current_etag`, if both sides changed the same lines, if the contents
+    /// are not texts in one encoding of at most [`MERGE_TEXT_BYTES_MAX`] bytes, or if `base` is
     /// not among the last [`BASE_CHANGES_MAX`] changes of the path. `NotFound` if the file no
     /// longer exists. Otherwise the same as [`write`](Self::write).
     pub async fn write_based_on(
@@ -107,16 +107,20 @@ impl Session {
                  in its recent history; read the file again",
             ));
         };
-        let texts = [&before.bytes, content, &theirs.bytes].map(|bytes| text_of(bytes));
-        let [Some(before), Some(ours), Some(theirs)] = texts else {
-            return Err(refused(
-                "the file has changed since it was read, and cannot be merged because it \
-                 is not text or is larger than 4 MiB; read it again",
-            ));
+        let contents = [before.bytes, content.clone(), theirs.bytes];
+        let largest = contents.iter().map(Bytes::len).fold(0, usize::max);
+        let merged = match largest as u64 <= MERGE_TEXT_BYTES_MAX {
+            true => merge_texts(path, contents).await?,
+            false => None,
         };
-        match merge_texts(path, [before, ours, theirs]).await? {
+        match merged {
             Some(Merged::Clean(text)) => Ok((text.into(), current)),
-            _ => Err(refused(
+            None => Err(refused(
+                "the file has changed since it was read, and cannot be merged because it \
+                 is not text or is larger than 4 MiB, or because its encoding or too many of its \
+                 lines changed; read it again",
+            )),
+            Some(Merged::Marked(_)) => Err(refused(
                 "the same lines or keys were changed by someone else after the file was read; \
                  read it again and reapply your changes",
             )),
@@ -145,9 +149,4 @@ impl Session {
         }
         Ok(None)
     }
-}
-
-fn text_of(bytes: &[u8]) -> Option<String> {
-    let fits = bytes.len() as u64 <= MERGE_TEXT_BYTES_MAX;
-    fits.then(|| as_text(bytes)).flatten()
 }

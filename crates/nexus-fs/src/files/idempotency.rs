@@ -59,12 +59,13 @@ impl Session {
         receipt.used_alone_at(&self.zone.tree).await
     }
 
-    /// Returns a `Session` without an idempotency key or progress record, for a change that takes
-    /// several commits.
+    /// Returns a `Session` without an idempotency key, progress record or expected contents, for a
+    /// change that takes several commits.
     pub(crate) fn without_idempotency(&self) -> Self {
         Self {
             receipt: None,
             note: None,
+            expected: None,
             ..self.clone()
         }
     }
@@ -109,7 +110,8 @@ impl Session {
 
     #[nexus_macros::declare_send]
     pub(crate) async fn run(&self, step: Step, durability: Durability) -> Result<Changed> {
-        let mut changed = self.run_all(&[step], durability).await?;
+        let steps = [self.if_as_expected(step)];
+        let mut changed = self.run_all(&steps, durability).await?;
         Ok(changed.pop().expect("one step has one result"))
     }
 }

@@ -364,6 +364,7 @@ impl Session {
                     to: to.to_owned(),
                     options,
                 };
+                let copy = self.if_as_expected(copy);
                 let copied = files.run(copy, options.durability).await?;
                 let whole = RemoveOptions {
                     recursive: true,

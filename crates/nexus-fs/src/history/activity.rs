@@ -16,6 +16,7 @@ use crate::types::At;
 
 mod effect;
 mod listing;
+mod own_diff;
 mod reader;
 mod summary;
 

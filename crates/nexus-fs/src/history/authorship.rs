@@ -15,7 +15,7 @@ use crate::types::At;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Agent {
     name: String,
-    delegator: Option<String>,
+    pub delegator: Option<String>,
 }
 
 /// Returns the actor that wrote the content of a state.

@@ -16,10 +16,12 @@ use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_tree::Compiled;
 
+use crate::forks::Baseline;
 use crate::records::DentryRecord;
 use crate::resolve::End;
 use crate::session::Session;
 use crate::types::{At, Stat};
+use crate::view::View;
 
 mod compare;
 mod gather;
@@ -179,16 +181,25 @@ impl Session {
 
     /// Compares a directory, identified by its inode, between two revisions. Paths are reported and
     /// visibility is decided as if the directory had been at `path` in both revisions. The result
-    /// is for a merge to replay, so it follows [`InPlace::SameParent`].
+    /// is for a merge to replay, so it follows [`InPlace::SameParent`]. With a `baseline`, the old
+    /// tree is what that fork inherits, and the first revision is the one that created the fork.
     pub(crate) async fn diff_directory(
         &self,
         (path, chain): (&str, &[u64]),
         directory: DentryRecord,
-        revisions: [Revision; 2],
+        [old, new]: [Revision; 2],
+        baseline: Option<Baseline>,
         options: DiffTreeOptions,
     ) -> Result<TreeDiff> {
-        let [from, to] = revisions.map(async |at| {
-            let view = self.view(At::Revision(at)).await?;
+        let points = [
+            (old, baseline.map_or(old, |_| new), baseline),
+            (new, new, None),
+        ];
+        let [from, to] = points.map(async |(at, read_at, baseline)| {
+            let view = View {
+                baseline,
+                ..self.view(At::Revision(read_at)).await?
+            };
             let found = view.inode(directory.ino).await?.map(|_| directory);
             Ok::<_, Error>(Side::new(view, at, found, path.to_owned(), chain))
         });

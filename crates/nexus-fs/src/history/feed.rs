@@ -12,6 +12,7 @@ use futures::{StreamExt, TryFutureExt};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
+use nexus_service_api::reviews::REVIEWS;
 use nexus_tree::types::feed::Segment;
 use tokio::time::Instant;
 
@@ -96,6 +97,7 @@ pub struct Feed {
     session: Session,
     filter: Filter,
     durable: bool,
+    has_reviews: bool,
     position: FeedPosition,
     reader: Reader,
 }
@@ -128,6 +130,7 @@ impl Session {
             session: self.clone(),
             filter,
             durable: query.durable,
+            has_reviews: false,
             position,
             reader,
         })
@@ -166,8 +169,22 @@ impl Session {
     }
 }
 
+/// Returns whether a commit stored the event of a proposal. Such a commit changes no file.
+fn is_review(record: &Record) -> bool {
+    !record.service_rows.is_empty() && record.operation.as_deref() == Some(REVIEWS.name)
+}
+
 #[compile_once]
 impl Feed {
+    /// Also delivers the commits that store the events of proposals, whatever the query and the caller's
+    /// permissions. The reader must decide who learns of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reviews(mut self) -> Self {
+        self.has_reviews = true;
+        self
+    }
+
     /// Returns the feed's position. Every change up to it has been delivered or filtered out.
     #[must_use]
     pub fn position(&self) -> FeedPosition {
@@ -277,7 +294,8 @@ impl Feed {
         let sees_all = self.session.sees_all().await?;
         let first = segment.records.first();
         let is_new = first.is_none_or(|record| self.position.is_before(record.revision, 0));
-        if sees_all && is_new && self.filter.is_open() {
+        let is_wanted = || self.has_reviews || !segment.records.iter().any(is_review);
+        if sees_all && is_new && self.filter.is_open() && is_wanted() {
             return Ok(FeedBatch::new(segment, None));
         }
         let mut part = Vec::new();
@@ -288,6 +306,10 @@ impl Feed {
     }
 
     async fn part_of(&self, record: &Record, sees_all: bool) -> Result<Option<Record>> {
+        if is_review(record) {
+            let is_wanted = self.has_reviews && self.position.is_before(record.revision, 0);
+            return Ok(is_wanted.then(|| record.clone()));
+        }
         if !self.filter.accepts_author(record) {
             return Ok(None);
         }

@@ -11,6 +11,8 @@
 mod create;
 mod merge;
 mod mounts;
+mod past;
+mod proposals;
 mod release;
 mod runs;
 
@@ -18,7 +20,7 @@ pub use merge::{
     MERGE_CHANGES_MAX, MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, MergeChange, MergeChangeKind,
     MergeConflict, MergeConflictKind, MergeOptions, MergeReport, MergeStrategy,
 };
-pub(crate) use merge::{Merged, as_text, merge_texts, steps_to_compare};
+pub(crate) use merge::{Merged, merge_texts, steps_to_compare};
 pub(crate) use nexus_tree::forks::{Part, PartRecord, WHITEOUT, is_forked, part_of};
 pub(crate) use release::release_fork;
 

@@ -72,6 +72,16 @@ impl Step {
         Self(record.with_changes(Vec::new()))
     }
 
+    /// Returns the log record, without its changes.
+    pub(crate) fn commit(&self) -> &Record {
+        &self.0
+    }
+
+    /// Returns the actor, if the step is a merge.
+    pub(crate) fn merger(&self) -> Option<&str> {
+        (self.0.operation.as_deref() == Some(log::MERGE)).then_some(self.0.actor.as_str())
+    }
+
     pub(crate) fn program(&self) -> Option<&str> {
         self.0.program.as_deref()
     }
@@ -126,6 +136,7 @@ impl<'a> Identity<'a> {
             at: None,
             fresh: false,
             overlay: None,
+            baseline: None,
         };
         Self {
             session,

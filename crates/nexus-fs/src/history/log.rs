@@ -31,7 +31,7 @@ pub struct LogQuery {
     pub path_prefix: Option<String>,
     /// Only changes of these kinds. An empty list selects all kinds.
     pub kinds: Vec<ChangeKind>,
-    /// Only records by this actor, written as `kind:id`.
+    /// Only records by this actor, written as `kind:id`, and the merges of its work.
     pub actor: Option<String>,
     /// Only records made on behalf of this principal, written as `kind:id`.
     pub on_behalf_of: Option<String>,
@@ -424,7 +424,7 @@ impl<'q> Filter<'q> {
             (&query.operation, &record.operation),
         ];
         let actor = query.actor.as_ref();
-        actor.is_none_or(|actor| *actor == record.actor)
+        actor.is_none_or(|actor| *actor == record.actor || record.authors.contains(actor))
             && pairs
                 .iter()
                 .all(|(wanted, found)| wanted.is_none() || wanted == found)

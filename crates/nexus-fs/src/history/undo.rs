@@ -27,6 +27,7 @@ mod collect;
 mod comparison;
 mod conflicts;
 mod deleted_versions;
+mod diffs;
 mod discard;
 mod engine;
 mod exclusions;
@@ -159,6 +160,8 @@ pub struct UndoReport {
     pub backups: Vec<String>,
     /// The principals whose operations were selected.
     pub actors: Vec<String>,
+    /// If the request asked for it, the change to the content of each file, sorted by path.
+    pub diffs: Vec<nexus_api::UndoDiff>,
 }
 
 /// The effect of an undo on one file or directory.

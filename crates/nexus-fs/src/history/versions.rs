@@ -19,9 +19,11 @@ mod deleted;
 mod moved;
 mod saves;
 mod states;
+mod walk;
 
 pub(crate) use states::State;
 use states::States;
+pub(crate) use walk::{Found, Walk};
 
 /// The maximum number of versions returned by one call.
 pub const VERSIONS_LIMIT_MAX: usize = 10_000;

@@ -277,12 +277,16 @@ impl Session {
         let Some(path) = self.visible_path(view, root).await? else {
             return Ok(None);
         };
+        let base = match view.part(root).await? {
+            Some(part) => view.epoch(&part).await?.base,
+            None => Revision(record.base),
+        };
         Ok(Some(Fork {
             path,
             directory: Ino(root),
             origin: Ino(record.origin),
             origin_path: self.visible_path(view, record.origin).await?,
-            base: Revision(record.base),
+            base,
             revision,
             created_by: record.owner,
             created: Timestamp(record.time),

@@ -72,6 +72,10 @@ impl Places for Locator {
         self.0.has_run_forks()
     }
 
+    fn has_proposals(&self) -> bool {
+        self.0.has_proposals()
+    }
+
     fn may_be_run_forks(&self, inodes: &[u64]) -> bool {
         self.0.has_run_forks() && inodes.iter().any(|inode| is_forked(*inode))
     }

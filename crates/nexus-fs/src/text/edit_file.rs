@@ -15,7 +15,7 @@ use crate::history::lineage::{Origin, Source, SourceKind};
 use crate::resources::{LARGE_TEXT_BYTES, load_to_compare};
 use crate::session::Session;
 use crate::text::edit::{self, Edit, EditMatch};
-use crate::text::encoding::Encoding;
+use crate::text::encoding::{decode, encode_text};
 use crate::types::{At, FileBytes, Precondition, Stat, WriteOptions};
 
 /// Options for editing a file.
@@ -71,8 +71,8 @@ impl Session {
     ///
     /// An edit without a match is not an error: the result has `applied` set to `false`. Returns
     /// `Conflict` if the file's etag differs from `if_match`. Returns `InvalidArgument` for a
-    /// malformed edit, or for a file that is neither UTF-8 text nor UTF-16 text with a byte order
-    /// mark. Returns `LimitExceeded` if there are too many edits or the text is too large.
+    /// malformed edit, for a file that is not text in one encoding, or for a character that its
+    /// encoding lacks. Returns `LimitExceeded` if there are too many edits or the text is too large.
     /// Otherwise fails as [`write`](Self::write) does.
     pub async fn edit(&self, path: &str, edits: &[Edit], options: EditOptions) -> Result<Edited> {
         let mut alone = None;
@@ -119,25 +119,29 @@ impl Session {
             .with("current_etag", current));
         }
         let (named, edits, threshold) = (path.to_owned(), edits.to_vec(), options.fuzzy_threshold);
-        let (attempt, diff, encoding) = compute(move || {
-            let (old, encoding) =
-                Encoding::decode(file.bytes).map_err(|error| error.with("path", &named))?;
-            let attempt = edit::apply(&old, &edits, threshold)?;
-            let new = attempt.text.as_deref();
-            let diff = new.map(|new| edit::unified_diff(&old, new, &named, &named));
-            Ok((attempt, diff.unwrap_or_default(), encoding))
+        let (attempt, problem, diff, new) = compute(move || {
+            let in_file = |error: Error| error.with("path", &named);
+            let old = decode(&file.bytes).map_err(in_file)?;
+            drop(file.bytes);
+            let mut attempt = edit::apply(&old.text, &edits, threshold)?;
+            let (problem, new) = (attempt.problem(), attempt.text.take());
+            let diff = new
+                .as_deref()
+                .map(|new| edit::unified_diff(&old.text, new, &named, &named));
+            let new = new.map(|new| encode_text(old.encoding, new));
+            let new = new.transpose().map_err(in_file)?;
+            Ok((attempt, problem, diff.unwrap_or_default(), new))
         })
         .await??;
-        let problem = attempt.problem();
         let mut edited = Edited {
-            applied: attempt.text.is_some(),
+            applied: new.is_some(),
             matches: attempt.matches,
             problem,
             diff,
             stat: file.stat,
             revision: None,
         };
-        let Some(new) = attempt.text else {
+        let Some(new) = new else {
             return Ok(edited);
         };
         if options.preview || edited.diff.is_empty() {
@@ -163,11 +167,7 @@ impl Session {
         };
         let extra = Extra::derived_from(source);
         let (files, path) = (self.clone(), path.to_owned());
-        let written = Box::pin(async move {
-            files
-                .write_with(&path, encoding.encode(new), write, extra)
-                .await
-        });
+        let written = Box::pin(async move { files.write_with(&path, new, write, extra).await });
         let changed = match edited.stat.size > LARGE_TEXT_BYTES {
             true => offload(written).await?,
             false => written.await?,

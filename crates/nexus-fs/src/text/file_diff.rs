@@ -1,4 +1,4 @@
-//! Compares two file contents by lines, by words, or as a summary.
+//! Finds the two states of files that a diff compares.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result};
@@ -6,20 +6,17 @@ use nexus_macros::compile_once;
 
 use crate::caller::LEADS_TO;
 use crate::caller::ReadKind;
-use crate::compute::compute;
 use crate::history::versions::VersionAt;
 use crate::path;
 use crate::records::InodeRecord;
 use crate::session::Session;
-use crate::text::edit::LineDiff;
+use crate::text::comparer::{Comparer, DiffSide, no_difference};
 use crate::types::{At, Stat};
 
 pub use nexus_api::{BinaryDiff, DiffMode};
 
 /// The maximum size of a content that can be compared, in bytes.
 pub const DIFF_BYTES_MAX: u64 = 16 << 20;
-/// The label of a side on which the file does not exist.
-const NOTHING: &str = "/dev/null";
 
 /// The difference between two file contents.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,12 +65,49 @@ impl Session {
         new: (&str, VersionAt),
         mode: DiffMode,
     ) -> Result<FileDiff> {
-        let sides = [self.side(&old).await?, self.side(&new).await?];
+        let (diff, [old, new]) = self
+            .compare_states(Comparer::default(), [old, new], mode)
+            .await?;
+        Ok(FileDiff {
+            old,
+            new,
+            differs: diff.differs,
+            text: diff.text,
+            added: diff.added,
+            removed: diff.removed,
+            binary: diff.binary,
+        })
+    }
+
+    /// Works like [`diff_files`](Self::diff_files), and also compares the text of documents and of
+    /// files that are not UTF-8.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`diff_files`](Self::diff_files). A damaged document is not an error, but a note.
+    pub async fn diff_readably(
+        &self,
+        old: (&str, VersionAt),
+        new: (&str, VersionAt),
+        mode: DiffMode,
+    ) -> Result<nexus_api::FileDiff> {
+        let compared = self.compare_states(self.comparer(), [old, new], mode);
+        Ok(compared.await?.0)
+    }
+
+    async fn compare_states(
+        &self,
+        comparer: Comparer,
+        states: [(&str, VersionAt); 2],
+        mode: DiffMode,
+    ) -> Result<(nexus_api::FileDiff, [Option<Stat>; 2])> {
+        let sides = [self.side(&states[0]).await?, self.side(&states[1]).await?];
         let stats = sides
             .each_ref()
             .map(|side| side.as_ref().map(|it| it.stat.clone()));
         let load = |side: usize| self.content_of(sides[side].as_ref());
-        FileDiff::between([old, new], stats, mode, load).await
+        let diff = comparer.files(states, stats.clone(), mode, load).await?;
+        Ok((diff, stats))
     }
 
     /// Looks up one side of the comparison. Returns `None` if the path did not exist at that point.
@@ -119,101 +153,41 @@ impl FileDiff {
             && error.fact("path").is_some()
             && error.fact(LEADS_TO).is_none()
     }
+}
 
-    /// Compares the old side, 0, with the new one, 1. `load` returns the content of a side.
-    #[doc(hidden)]
-    pub async fn between<F: Future<Output = Result<Bytes>>>(
+impl Comparer {
+    /// Compares the old file, 0, with the new one, 1. `load` returns the content of one that exists.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if neither exists, and the errors of [`contents`](Self::contents).
+    pub async fn files<F: Future<Output = Result<Bytes>>>(
+        &self,
         sides: [(&str, VersionAt); 2],
-        [old, new]: [Option<Stat>; 2],
+        stats: [Option<Stat>; 2],
         mode: DiffMode,
         load: impl Fn(usize) -> F,
-    ) -> Result<Self> {
-        if old.is_none() && new.is_none() {
+    ) -> Result<nexus_api::FileDiff> {
+        if stats.iter().all(Option::is_none) {
             return Err(nothing_to_compare(sides[1].0));
         }
-        let size = old
-            .iter()
-            .chain(&new)
-            .map(|stat| stat.size)
-            .fold(0, u64::saturating_add);
-        let mut diff = Self {
-            differs: old.as_ref().map(|it| it.etag) != new.as_ref().map(|it| it.etag),
-            old,
-            new,
-            text: String::new(),
-            added: 0,
-            removed: 0,
-            binary: None,
+        let sides = [0, 1].map(|side| DiffSide {
+            path: sides[side].0,
+            label: label(&sides[side]),
+            size: stats[side].as_ref().map(|it| it.size),
+        });
+        let [old, new] = stats;
+        let mut diff = match old.as_ref().map(|it| it.etag) == new.as_ref().map(|it| it.etag) {
+            true => no_difference(),
+            false => self.contents(sides, mode, load).await?,
         };
-        if !diff.differs {
-            return Ok(diff);
-        }
-        if let Some(size) = diff.too_large() {
-            if mode != DiffMode::Summary {
-                return Err(Error::limit(
-                    "cannot compare a file larger than 16 MiB; request a summary instead",
-                )
-                .with("size", size));
-            }
-            diff.binary = Some(BinaryDiff::default());
-            return Ok(diff);
-        }
-        let both = || async { Ok([load(0).await?, load(1).await?]) };
-        let (contents, _reserved) = crate::resources::load_to_compare(size, both).await?;
-        // Two zones may use different hash algorithms.
-        diff.differs = contents[0] != contents[1] || diff.old.is_none() || diff.new.is_none();
-        if !diff.differs {
-            return Ok(diff);
-        }
-        let names = [label(&sides[0], &diff.old), label(&sides[1], &diff.new)];
-        compute(move || {
-            diff.tell(&contents, &names, mode);
-            diff
-        })
-        .await
-    }
-
-    fn too_large(&self) -> Option<u64> {
-        let sizes = [&self.old, &self.new].map(|stat| stat.as_ref().map_or(0, |stat| stat.size));
-        sizes.into_iter().find(|size| *size > DIFF_BYTES_MAX)
-    }
-
-    fn tell(&mut self, [old, new]: &[Bytes; 2], names: &[String; 2], mode: DiffMode) {
-        let names = [&*names[0], &*names[1]];
-        let (Ok(old_text), Ok(new_text)) = (std::str::from_utf8(old), std::str::from_utf8(new))
-        else {
-            self.binary = Some(same_ends(old, new));
-            if mode != DiffMode::Summary {
-                let [old, new] = names.map(|name| name.escape_debug().to_string());
-                self.text = format!("Binary files {old} and {new} differ\n");
-            }
-            return;
-        };
-        let lines = LineDiff::new(old_text, new_text);
-        (self.added, self.removed) = lines.counts();
-        self.text = match mode {
-            DiffMode::Unified => lines.unified(names),
-            DiffMode::Words => lines.by_words(names),
-            DiffMode::Summary => String::new(),
-        };
+        (diff.old, diff.new) = (old.map(Into::into), new.map(Into::into));
+        Ok(diff)
     }
 }
 
-/// Measures the common prefix and suffix of two contents.
-fn same_ends(old: &[u8], new: &[u8]) -> BinaryDiff {
-    let same = |(a, b): &(&u8, &u8)| a == b;
-    let prefix = old.iter().zip(new).take_while(same).count();
-    let (old, new) = (old[prefix..].iter().rev(), new[prefix..].iter().rev());
-    let suffix = old.zip(new).take_while(same).count();
-    BinaryDiff {
-        common_prefix: Some(prefix as u64),
-        common_suffix: Some(suffix as u64),
-    }
-}
-
-fn label((path, at): &(&str, VersionAt), stat: &Option<Stat>) -> String {
+fn label((path, at): &(&str, VersionAt)) -> String {
     match at {
-        _ if stat.is_none() => NOTHING.to_owned(),
         VersionAt::Version(version) => format!("{path}@v{version}"),
         VersionAt::At(At::Latest | At::AtLeast(_)) => (*path).to_owned(),
         VersionAt::At(at) => format!("{path}@{at}"),
@@ -224,6 +198,3 @@ fn nothing_to_compare(path: &str) -> Error {
     Error::not_found("the file does not exist on either side of the comparison")
         .with("path", path::shown(path))
 }
-
-#[cfg(test)]
-mod tests;

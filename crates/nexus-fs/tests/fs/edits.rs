@@ -62,11 +62,11 @@ async fn utf_16_stays_utf_16() {
     );
 }
 
-/// A file in another encoding is refused, and the error says where it is no UTF-8.
+/// A file that mixes encodings is refused, and the error says where it is no UTF-8.
 #[tokio::test]
-async fn latin_1_is_refused_with_its_place() {
+async fn mixed_encodings_are_refused_with_their_place() {
     let (_zone, files) = fresh().await;
-    write(&files, b"one\ncaf\xe9\n").await;
+    write(&files, b"one caf\xc3\xa9\ncaf\xe9\n").await;
     let refused = files
         .edit("/f", &edits("one", "1"), EditOptions::default())
         .await

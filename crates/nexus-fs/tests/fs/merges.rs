@@ -21,6 +21,9 @@ mod names;
 mod random;
 mod repeated;
 mod replacement;
+mod review;
+mod reviewed_at_random;
+mod updates;
 
 use Do::{Link, Mkdir, Mode, Remove, Rename, Tag, Write};
 

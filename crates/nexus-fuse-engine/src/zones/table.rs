@@ -181,10 +181,15 @@ fn news_of(table: &Weak<Table>, zone: ZoneId) -> Arc<Invalidator> {
 
 impl Table {
     pub(super) fn new(home: Arc<dyn Volume>, at: At) -> Arc<Self> {
+        let (mut numbers, top) = (Numbers::default(), home.top());
+        if top != Ino::ROOT {
+            numbers.former.insert((None, top), Ino::ROOT);
+            numbers.moved.insert(Ino::ROOT, (None, top));
+        }
         Arc::new_cyclic(|this| Self {
             home,
             at,
-            numbers: RwLock::default(),
+            numbers: RwLock::new(numbers),
             open: Mutex::default(),
             notifier: SetOnce::new(),
             home_news: news_of(this, None),

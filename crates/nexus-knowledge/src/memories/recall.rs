@@ -306,6 +306,7 @@ impl Knowledge {
                 one.written,
             )?;
             memory.score = one.score.map(rounded);
+            memory.etag = Some(one.etag.to_string());
             match spent + tokens(&memory.cited()) {
                 more if more <= budget => {
                     spent = more;

@@ -13,6 +13,7 @@ use nexus_macros::compile_once;
 use nexus_ranking::{Query, Wanted};
 use serde_json::{Value, json};
 
+use super::approval::is_pending;
 use super::{Roots, memory, read, scope_at};
 use crate::duplicates::normal_form;
 use crate::files::{if_accessible, in_tree, is_mounted, lost_race, over};
@@ -116,6 +117,7 @@ impl Knowledge {
                 }
                 draft.note.set(model::FIELD, json!(mentions));
             }
+            ask.pending |= stays_pending(files, &draft).await?;
             match write(files, &roots, &ask, draft, outcome).await {
                 Err(error) if lost_race(&error) => {}
                 written => return written.map(|memory| Remembered { memory, outcome }),
@@ -187,6 +189,22 @@ impl Knowledge {
             }
         }
         Ok((Draft::new(path, None), RememberOutcome::Stored))
+    }
+}
+
+/// Returns whether the draft is of a pending memory that the caller may not approve. Repeating or
+/// replacing such a memory must not activate it.
+async fn stays_pending(files: &Session, draft: &Draft) -> Result<bool> {
+    if draft.before.is_none() {
+        return Ok(false);
+    }
+    let stored = short_memory(files, &draft.path).await?;
+    if !stored.is_some_and(|(note, _)| is_pending(&note)) {
+        return Ok(false);
+    }
+    match files.check_may_approve_file(&draft.path).await {
+        Err(error) if error.kind() == Kind::PermissionDenied => Ok(true),
+        checked => checked.map(|()| false),
     }
 }
 

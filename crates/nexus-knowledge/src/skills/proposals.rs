@@ -165,7 +165,8 @@ pub async fn proposals(files: &Session) -> Result<SkillProposals> {
 ///
 /// # Errors
 ///
-/// `PermissionDenied` if a caller other than an administrator approves their own proposal.
+/// `PermissionDenied` if a caller other than an administrator approves their own proposal, or an
+/// agent one from its own chain of delegation.
 /// `Conflict` if the proposal is already decided or its files have changed. Also the errors of
 /// writing a file.
 #[compile_once]
@@ -177,6 +178,9 @@ pub async fn decide(caller: &Requester, ask: DecideSkill) -> Result<SkillProposa
             "this proposal has already been decided; change the skill and publish it again",
         )
         .with("status", record.status));
+    }
+    if ask.approve {
+        files.check_may_approve(&stat.owner)?;
     }
     let is_own = stat.owner == me || record.user.is_some() && record.user == caller.user;
     if ask.approve && is_own && files.check_administers().await.is_err() {
@@ -201,6 +205,11 @@ pub async fn decide(caller: &Requester, ask: DecideSkill) -> Result<SkillProposa
             )
             .with("path", proposal.path));
         }
+        // Anybody who may write to a proposal can put other files beside its record.
+        for name in package.files.keys() {
+            let path = format!("{}/{name}", proposal.path);
+            files.check_may_approve_file(&path).await?;
+        }
         check_needs(&tiers, &package).await?;
         proposal.warnings = tiers.describe(&package, None).await.warnings;
         let (writes, packages) = tiers
@@ -208,8 +217,10 @@ pub async fn decide(caller: &Requester, ask: DecideSkill) -> Result<SkillProposa
             .await?;
         steps.extend(writes);
         placed = packages;
+        files.approving().batch(steps, Durability::Sync).await?;
+    } else {
+        files.batch(steps, Durability::Sync).await?;
     }
-    files.batch(steps, Durability::Sync).await?;
     for package in placed {
         proposal.warnings.extend(package.new_readers(files).await);
     }

@@ -3,8 +3,8 @@
 
 use nexus_api::time::format_rfc3339;
 use nexus_api::{
-    At, DiffFiles, ListDeleted, ListSaves, ListVersions, ReadLog, Record, Save, Version, VersionAt,
-    ask,
+    At, DiffFiles, FileDiff, ListDeleted, ListSaves, ListVersions, ReadLog, Record, Save, Version,
+    VersionAt, ask,
 };
 use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Kind, Result, Revision};
@@ -95,10 +95,18 @@ async fn difference(call: &Call<'_>, path: &str, version: u64) -> Result<Answer>
             diff => diff,
         },
     }?;
+    let text = diff_text(&diff);
     let mut lines = Lines::default();
-    let whole = diff.text.lines().all(|line| lines.add(line));
+    let whole = text.lines().all(|line| lines.add(line));
     let note = "[the diff is truncated; read the version for the rest]";
     Ok(lines.and(if whole { "" } else { note }))
+}
+
+pub(super) fn diff_text(diff: &FileDiff) -> String {
+    match &diff.readable {
+        Some(readable) => format!("[{}]\n{}", readable.notes.join(" "), readable.text),
+        None => diff.text.clone(),
+    }
 }
 
 async fn version_before(call: &Call<'_>, path: &str, version: u64) -> Result<Option<Version>> {

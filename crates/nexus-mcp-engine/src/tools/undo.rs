@@ -1,11 +1,12 @@
 //! The `undo` tool, which reverts one operation or all operations of a session.
 
-use nexus_api::{OnConflict, Undo as UndoChanges, UndoReport, ask};
+use nexus_api::{OnConflict, Undo as UndoChanges, UndoDiff, UndoReport, ask};
 use nexus_kernel::{Error, Result};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::Call;
+use super::history::diff_text;
 use crate::answer::{Answer, Lines};
 
 #[derive(Deserialize, JsonSchema)]
@@ -43,6 +44,7 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
         session: ask.run,
         actor: ask.actor,
         dry_run: ask.preview,
+        diff: ask.preview,
         path_prefix: call.optional_path(ask.path.as_deref())?,
         on_conflict: match ask.skip_conflicts {
             true => OnConflict::Skip,
@@ -61,7 +63,20 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
         // The client has not seen the file's content after the undo.
         call.seen.is(path, None);
     }
-    Ok(lines.and(&closing_note(&report, ask.preview)))
+    let cut = match report.diffs.iter().all(|it| add_diff(&mut lines, it)) {
+        true => "",
+        false => "[the diffs are truncated; give a `path` to see fewer files]\n",
+    };
+    Ok(lines.and(&format!("{cut}{}", closing_note(&report, ask.preview))))
+}
+
+/// Returns `false` if the result is full.
+fn add_diff(lines: &mut Lines, change: &UndoDiff) -> bool {
+    let text = change.diff.as_ref().map_or_else(
+        || format!("[no diff: {}]", change.omitted.as_deref().unwrap_or("")),
+        diff_text,
+    );
+    lines.add(&format!("diff {}", change.path)) && text.lines().all(|line| lines.add(line))
 }
 
 fn left_unchanged(report: &UndoReport) -> Lines {

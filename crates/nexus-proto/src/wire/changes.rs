@@ -147,6 +147,7 @@ macro_rules! moves {
                 v1::$message {
                     from: self.from,
                     to: self.to,
+                    if_match: self.if_match,
                     options: move_message(self.replace, self.parents),
                     durability: self.durability.give(),
                 }
@@ -157,6 +158,7 @@ macro_rules! moves {
                 Ok(ask!(Self {
                     from: message.from,
                     to: message.to,
+                    if_match: message.if_match,
                     replace,
                     parents,
                     durability: Field::take(message.durability)?,

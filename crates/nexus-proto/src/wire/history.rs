@@ -28,13 +28,14 @@ messages! {
     }
     Record = Record {
         revision, time = time_ns, actor, on_behalf_of, key_id, session, program, request_id,
-        operation, about, changes, service_rows,
+        operation, about, changes, service_rows, authors,
     }
     ServiceRow = ServiceRow { name, removed, }
     LogPage = LogResponse { records, next, previous, }
     CurrentRevision = RevisionResponse { revision, }
     BinaryDiff = BinaryDiff { common_prefix, common_suffix, }
-    FileDiff = DiffResponse { text = diff, differs, added, removed, old, new, binary, }
+    ReadableDiff = ReadableDiff { text = diff, added, removed, notes, }
+    FileDiff = DiffResponse { text = diff, differs, added, removed, old, new, binary, readable, }
     TreeChange = TreeChange {
         kind, path, old_path, old, new, content, attributes, metadata, below,
     }

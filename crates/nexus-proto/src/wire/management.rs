@@ -42,6 +42,7 @@ messages! {
         path, ino, origin, origin_path, base, revision, created_by, created = created_ns,
     }
     ForkPage = ListForksResponse { forks, next, }
+    ForkUpdate = ForkUpdate { fork, base, revision, conflicts, left_out, }
     MergeChange = MergeChange { kind, path, old_path, }
     MergeConflict = MergeConflict { kind, path, resolved, }
     MergeReport = MergeResponse {
@@ -88,9 +89,12 @@ requests! {
     UnregisterWorkspace = WorkspaceRequest { path, }
     GetWorkspace = WorkspaceRequest { path, }
     ListWorkspaces = ListWorkspacesRequest { limit, cursor, }
-    MakeFork = ForkRequest { from, to, parents, durability, }
+    MakeFork = ForkRequest { from, to, at, parents, durability, }
+    UpdateFork = UpdateForkRequest { fork, strategy, discard, dry_run, durability, }
     ListForks = ListForksRequest { of, limit, cursor, }
-    Merge = MergeRequest { fork, into, strategy, resolutions, dry_run, durability, }
+    Merge = MergeRequest {
+        fork, into, strategy, resolutions, reviewed, only, dry_run, durability,
+    }
     CreateCursor = CreateCursorRequest { name, position, }
     ListCursors = ListCursorsRequest { owner, all, limit, cursor, }
     GetCursor = GetCursorRequest { name, }
@@ -98,7 +102,7 @@ requests! {
     AcknowledgeCursor = AcknowledgeRequest { name, position, durability, }
     Whoami = WhoamiRequest { }
     CreateKey = CreateKeyRequest {
-        name, kind, id, zone, rights, prefix, other_prefixes, expires = expires_ns,
+        name, kind, id, zone, rights, prefix, other_prefixes, expires = expires_ns, propose,
     }
     ListKeys = ListKeysRequest { limit, cursor, }
     GetKey = GetKeyRequest { key_id, }

@@ -9,7 +9,7 @@ messages! {
     Memory = Memory {
         path, text, scope, kind, state, importance, weight, pinned, tags, entities, relations, sources,
         valid_from = valid_from_ns, valid_until = valid_until_ns, superseded_by, forget_after = forget_after_ns,
-        score, periods, mount,
+        score, periods, mount, etag,
     }
     MemoryPeriod = MemoryPeriod { start = start_ns, end = end_ns, }
     MemorySource = MemorySource { by, time = time_ns, source, wording, }
@@ -34,7 +34,7 @@ requests! {
     Recall = RecallRequest {
         query, scope, directory, kind, tags, entity, state, at = at_ns, limit, tokens, mode, wait_ms,
     }
-    UpdateMemory = UpdateMemoryRequest { path, state, pinned, importance, }
+    UpdateMemory = UpdateMemoryRequest { path, state, pinned, importance, if_match, }
     Forget = ForgetRequest { path, }
     ConsolidateMemories = ConsolidateMemoriesRequest {
         query, scope, directory, state, similarity, limit, wait_ms, paths, text, keep,

@@ -20,6 +20,7 @@ messages! {
     ChangedFile = ChangedFile {
         path, old_path, kind, file_kind, size, before, after, interleaved,
     }
+    SessionDiff = SessionDiff { diffs, incomplete, }
     LastChange = LastChange { path, revision, time = time_ns, actor, on_behalf_of, session, }
     MergeResolution = MergeResolution { path, take, content, if_match, }
     MergedText = MergedText { text, conflicts, marker_length, }
@@ -28,6 +29,7 @@ messages! {
 requests! {
     ListActivity = ListActivityRequest { limit, cursor, since, actor, path_prefix, }
     ReviewSession = ReviewSessionRequest { session, actor, from, to, path_prefix, }
+    DiffSession = DiffSessionRequest { session, actor, path, old_path, kind, before, after, mode, }
     ListLastChanges = ListLastChangesRequest { paths, at, }
     MergeTexts = MergeTextsRequest { base, ours, theirs, }
 }

@@ -3,7 +3,7 @@
 use super::{messages, requests};
 
 messages! {
-    Save = Save { version, etag, size, revision, created = created_ns, author, current, path, program, }
+    Save = Save { version, etag, size, revision, created = created_ns, author, current, path, program, merged_by, }
     Deletion = Deletion { path, kind, revision, before, time = time_ns, actor, session, }
     DeletionPage = DeletionPage { deletions, next, }
 }

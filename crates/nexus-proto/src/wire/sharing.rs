@@ -17,6 +17,7 @@ messages! {
     RelationExpansion = RelationExpansion { expression, }
     RelationChanges = RelationChanges { changes, revision, }
     RelationChange = RelationChange { revision, actor, relationship, deleted, }
+    ProposingKeys = ProposingKeys { key_ids, }
     S3Credential = S3Credential { key_id, access_key_id, secret_access_key, session, expires = expires_ns, }
 }
 
@@ -36,8 +37,9 @@ requests! {
     LookUpRelations = LookUpRelationsRequest { question, facts, limit, cursor, }
     ExpandRelation = ExpandRelationRequest { question, }
     WatchRelations = WatchRelationsRequest { after, }
-    Delegate = DelegateRequest { agent, rights, path, until = until_ns, }
+    Delegate = DelegateRequest { agent, rights, path, until = until_ns, propose, }
     ListDelegations = ListDelegationsRequest { }
+    ListProposingKeys = ListProposingKeysRequest { }
     CreateS3Credential = CreateS3CredentialRequest { session, expires = expires_ns, host, reached_at, }
     AddS3Host = AddS3HostRequest { key_id, host, }
 }

@@ -17,13 +17,14 @@ enumerations! {
 messages! {
     UndoLines = UndoLines { first, count, }
     UndoMerged = UndoMerged { path, odds, }
+    UndoDiff = UndoDiff { path, diff, omitted, }
     UndoEffect = UndoEffect { path, kind, from, }
     UndoRemainder = UndoRemainder { path, cause, message, }
     UndoConflict = UndoConflict { path, revision, actor, can_force, collected, message, }
     MountUndo = MountUndo { path, revisions, operations, job, }
     UndoReport = UndoResponse {
         revisions, operations, effects, conflicts, merged, kept, mounts, replication, remaining,
-        backups, actors, zone_path, job,
+        backups, actors, zone_path, job, diffs,
     }
     UndoJob = UndoJob { job, report, error_kind, }
 }
@@ -94,6 +95,7 @@ impl Wire for Undo {
         };
         v1::UndoRequest {
             what: operation.or(self.save.map(What::Save)).or(range).or(work),
+            diff: self.diff,
             sub_agents: self.sub_agents,
             restore_times: self.restore_times,
             allow_job: self.allow_job,
@@ -113,6 +115,7 @@ impl Wire for Undo {
             path_prefix: message.path_prefix,
             durability: Field::take(message.durability)?,
             discard: message.discard,
+            diff: message.diff,
             sub_agents: message.sub_agents,
             restore_times: message.restore_times,
             allow_job: message.allow_job,

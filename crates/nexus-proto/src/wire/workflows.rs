@@ -15,7 +15,8 @@ messages! {
     RunStep = RunStep { name, state, ended = ended_ns, output = output_json, }
     RunFailure = RunFailure { step, time = time_ns, error, }
     RunPage = RunPage { runs, next, }
-    Approval = Approval { id, run, workflow, step, message, approvers, requested = requested_ns, expires = expires_ns, }
+    Approval = Approval { id, run, workflow, step, message, approvers, requested = requested_ns, expires = expires_ns, files, }
+    ApprovalFile = ApprovalFile { path, etag, }
     ApprovalPage = ApprovalPage { approvals, next, }
     CommandDirectories = CommandDirectories { directories, }
 }

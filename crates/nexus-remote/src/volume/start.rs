@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use nexus_client::{Client, PrincipalKind};
+use nexus_client::{Client, PrincipalKind, Rights};
 use nexus_fuse_engine::{Caller, MountedVolume};
 use nexus_kernel::{Durability, Result, Revision};
 use nexus_service_api::Clock;
@@ -60,16 +60,24 @@ impl RemoteVolume {
             (client, options.request_id) = client.numbered(&options.request_id).await?;
         }
         let outermost = (client.clone(), options.request_id.clone());
-        Self::start_within(outermost, client, options).await
+        Self::start_within(outermost, client, options, None).await
     }
 
     async fn start_within(
         outermost: (Client, String),
         client: Client,
         options: Options,
+        top: Option<Ino>,
     ) -> Result<Self> {
         let who = client.whoami().await?;
         let inodes = client.inodes(options.durability);
+        let top = match top {
+            // Such a key may be one that proposes.
+            None if who.rights == Rights::ReadOnly => {
+                Ino(inodes.attributes(Ino::ROOT.0, &latest()).await?.ino)
+            }
+            top => top.unwrap_or(Ino::ROOT),
+        };
         let open = OpenFiles::start(inodes.clone());
         let locks = Locks::start(inodes.clone(), Arc::clone(&open)).await?;
         let began = match options.durability {
@@ -100,6 +108,7 @@ impl RemoteVolume {
             client,
             inodes: shared.unsynced.watching(inodes),
             caller: Caller::default(),
+            top,
             shared,
         })
     }
@@ -160,7 +169,10 @@ impl RemoteVolume {
         let (client, id) = client.through_mount(point.0).numbered(&id).await?;
         options.request_id = id;
         let top = Ino(client.stat("/", latest()).await?.ino);
-        Ok((Self::start_within(outermost, client, options).await?, top))
+        Ok((
+            Self::start_within(outermost, client, options, Some(top)).await?,
+            top,
+        ))
     }
 
     /// Returns the same volume with its changes attributed to `caller`.
@@ -172,6 +184,7 @@ impl RemoteVolume {
             inodes: self.shared.unsynced.watching(inodes),
             client,
             caller: caller.clone(),
+            top: self.top,
             shared: Arc::clone(&self.shared),
         }
     }

@@ -141,8 +141,8 @@ impl Contents {
         Ok(content)
     }
 
-    pub(crate) fn create_with(&self, text: &str) -> io::Result<Content> {
-        self.create_by(|file| file.write_all(text.as_bytes()))
+    pub(crate) fn create_with(&self, text: impl AsRef<[u8]>) -> io::Result<Content> {
+        self.create_by(|file| file.write_all(text.as_ref()))
     }
 
     pub(crate) fn copy(&self, from: &File) -> io::Result<Content> {

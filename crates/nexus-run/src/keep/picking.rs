@@ -133,7 +133,7 @@ impl Run {
         let (texts, old) = texts
             .zip(change.from.as_ref())
             .ok_or(std::io::ErrorKind::NotFound)?;
-        let content = self.contents.create_with(&apply_hunks(&texts, chosen))?;
+        let content = self.contents.create_with(apply_hunks(&texts, chosen))?;
         self.contents.open(content)?.sync_all()?;
         Ok(old.with(Body::Staged(content)))
     }

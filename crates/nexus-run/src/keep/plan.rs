@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::Result;
-use nexus_text::{LINE_STEPS_MAX, Merged, merge_file};
+use nexus_text::{LINE_STEPS_MAX, LineCodec, Merged, merge_file};
 
 use super::file_groups::{group_of, unfit, whole_state};
 use crate::failure::Context;
@@ -324,13 +324,21 @@ fn merge(
     if contents.have_same_body(path, from, found)? || contents.have_same_body(path, found, to)? {
         return Ok(Decision::Take(Some(with(to.body.clone()))));
     }
-    let text = |thing| contents.text_of(path, thing);
+    let mut codec = LineCodec::default();
+    let mut text = |thing| {
+        let bytes = contents.mergeable(path, thing)?;
+        io::Result::Ok(bytes.and_then(|bytes| codec.decode(&bytes)))
+    };
     let (Some(base), Some(ours), Some(theirs)) = (text(from)?, text(found)?, text(to)?) else {
         return Ok(Decision::Conflict(if contents.is_database(path, to) {
             WRITTEN
         } else {
             CHANGED
         }));
+    };
+    let staged = |text: String| {
+        let bytes = codec.encode(text).ok_or(io::ErrorKind::InvalidData)?;
+        io::Result::Ok(with(Body::Staged(contents.create_with(bytes)?)))
     };
     // In a history and in git's configuration, the order of what both sides appended does not matter.
     let is_history = policy.is_noise(path) && Settings::is_history(path);
@@ -344,21 +352,15 @@ fn merge(
         } else {
             ours + added
         };
-        return Ok(Decision::Merge(with(Body::Staged(
-            contents.create_with(&text)?,
-        ))));
+        return Ok(Decision::Merge(staged(text)?));
     }
     // Nobody would resolve markers in these files, and their programs could not read them.
     let may_mark = policy.markers && !policy.is_noise(path) && git::directory_of(path).is_none();
     let name = path.to_string_lossy();
     Ok(
         match merge_file(&name, [&base, &ours, &theirs], LINE_STEPS_MAX) {
-            Some(Merged::Clean(text)) => {
-                Decision::Merge(with(Body::Staged(contents.create_with(&text)?)))
-            }
-            Some(Merged::Marked(text)) if may_mark => {
-                Decision::Mark(with(Body::Staged(contents.create_with(&text)?)))
-            }
+            Some(Merged::Clean(text)) => Decision::Merge(staged(text)?),
+            Some(Merged::Marked(text)) if may_mark => Decision::Mark(staged(text)?),
             Some(Merged::Marked(_)) => Decision::Conflict(SAME_LINES),
             None => Decision::Conflict(CHANGED),
         },

@@ -5,7 +5,10 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use nexus_api::{DecideApproval, ListMounts, ListWorkflowTools, Operation, Row};
+use nexus_api::{
+    AcceptProposal, DecideApproval, DecideSkill, ListMounts, ListWorkflowTools, Operation,
+    PrincipalKind, RejectProposal, ReturnProposal, Row, UpdateMemory,
+};
 use nexus_app::encoded::schemas::schema_of_request;
 use nexus_app::encoded::{Served, catalog};
 use nexus_dispatch::ZoneClient;
@@ -32,13 +35,15 @@ fn served() -> impl Iterator<Item = &'static Served> {
 /// The operations that an OAuth grant may call. They leave out whatever gives other access (keys,
 /// links, webhooks, roles), acts with another key (workflows), or destroys history.
 const FOR_OAUTH_GRANTS: &str = "
-    whoami who why list_mounts list_quotas check_space
+    whoami list_proposing_keys who why list_mounts list_quotas check_space
     stat list usage duplicates mkdir rename copy symlink hard_link edit batch
     metadata set_metadata tags set_tags find search search_status read_text build_context
     versions rollback log revision sync diff diff_tree lineage undo restore undo_job saves list_deleted
     list_activity review_session last_changes list_conflicts resolve_conflict wait_for_replication
+    blame diff_session
     create_snapshot list_snapshots get_snapshot
-    get_workspace list_workspaces fork list_forks merge merge_texts
+    submit_proposal get_own_proposal review_proposal
+    get_workspace list_workspaces fork update_fork list_forks merge review_merge merge_texts
     acquire_lock extend_lock release_lock inspect_lock list_locks
     submit_task submit_tasks next_task heartbeat_task complete_task fail_task cancel_task retry_task
     get_task list_tasks list_queues
@@ -46,6 +51,20 @@ const FOR_OAUTH_GRANTS: &str = "
     start_trajectory add_to_trajectory trajectory list_trajectories
     reflect update_playbook playbook list_playbooks
     list_skills skill install_skill import_skills export_skill publish_skill list_skill_proposals";
+
+/// Returns whether a call is a decision that a model may not make. With a person's key, a model's
+/// own skills and memories cannot be told from those of others.
+fn needs_person(context: &Context, name: &str, request: &Map<String, Value>) -> bool {
+    let approves = if name == DecideSkill::ROW.name {
+        request
+            .get("approve")
+            .is_some_and(|it| it.as_bool() != Some(false))
+    } else {
+        let is_pending = |state: &Value| state.is_null() || state.as_str() == Some("pending");
+        name == UpdateMemory::ROW.name && !request.get("state").is_none_or(is_pending)
+    };
+    name == DecideApproval::ROW.name || approves && context.principal.kind == PrincipalKind::User
+}
 
 impl Catalog {
     fn is_oauth_grant(&self, context: &Context) -> bool {
@@ -126,10 +145,22 @@ impl Operations for Catalog {
             );
             return futures::future::err(refusal.with("operation", name)).boxed();
         }
-        if name == DecideApproval::ROW.name {
+        if needs_person(zone.context(), name, &request) {
             let refusal = Error::denied(
-                "only a person can approve or reject, and MCP calls come from a model; ask the \
-                 person to use the console or `nexus workflows approve`",
+                "only a person can make this decision, and MCP calls come from a model; ask the \
+                 person to use the console or the `nexus` command",
+            );
+            return futures::future::err(refusal).boxed();
+        }
+        let decisions = [
+            AcceptProposal::ROW,
+            RejectProposal::ROW,
+            ReturnProposal::ROW,
+        ];
+        if decisions.iter().any(|row| row.name == name) {
+            let refusal = Error::denied(
+                "only a person can decide a proposal, and MCP calls come from a model; ask the \
+                 person to use the console or `nexus proposals`",
             );
             return futures::future::err(refusal).boxed();
         }

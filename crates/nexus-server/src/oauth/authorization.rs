@@ -225,7 +225,9 @@ pub(super) async fn consent(
     let body = whole(&parts.headers, body, &shared).await?;
     let access: Delegate =
         serde_json::from_slice(&body).map_err(|error| wrong(in_words(&error)))?;
-    if access.rights > request.rights_max {
+    if access.rights > request.rights_max
+        || access.propose && request.rights_max == Rights::ReadOnly
+    {
         return Err(Error::invalid("the client has not asked for these rights; grant less").into());
     }
     let consent = Consent {

@@ -266,6 +266,24 @@ async fn an_agent_works_on_files_with_tools() {
     assert_eq!(text(&server, "/a/b.txt").await, "one\nthree\n");
 }
 
+#[tokio::test]
+async fn the_preview_of_an_undo_shows_the_resulting_text() {
+    let server = Server::start().await;
+    put(&server, "/plan", "one\ntwo\n").await;
+    let agent = Agent::start(&server, "bob", Rights::ReadWrite).await;
+    let file = json!({ "path": "/plan" });
+    agent.call("read", file.clone()).await.unwrap();
+    let edit = json!({ "path": "/plan", "old_string": "two", "new_string": "three" });
+    agent.call("edit", edit).await.unwrap();
+    let history = agent.call("history", file).await.unwrap();
+    let last = history.split_once("version 2, revision ").unwrap().1;
+    let last: u64 = last.split_once(':').unwrap().0.parse().unwrap();
+    let preview = json!({ "operation": last, "preview": true });
+    let preview = agent.call("undo", preview).await.unwrap();
+    assert!(preview.contains("\n-three\n+two\n"), "{preview}");
+    assert_eq!(text(&server, "/plan").await, "one\nthree\n");
+}
+
 /// A whole file is never written over what its writer has not read, and what others have written since
 /// is kept.
 #[tokio::test]

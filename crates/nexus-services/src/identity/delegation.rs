@@ -105,19 +105,26 @@ pub(super) fn describe(table: &Table, key: &Stored) -> KeyInfo {
     }
 }
 
-/// Builds the requested delegated key, checking that it grants no more than the caller's own key.
+/// Builds the requested delegated key, checking that it grants no more than the caller's own key. Also
+/// returns whether it proposes.
 pub(super) fn narrower(
     table: &Table,
     who: &Principal,
     ask: Delegate,
     now: Timestamp,
-) -> Result<NewKey> {
+) -> Result<(NewKey, bool)> {
     let own = who.key_id.as_ref().and_then(|id| table.get(id));
     let own = own.ok_or_else(|| {
         Error::denied("delegating requires a key of this zone; sign in, or create a key")
     })?;
     let path = prefix::parse(&ask.path)?;
-    if ask.rights > who.rights.min(Rights::ReadWrite)
+    let proposes = ask.propose || who.proposal().is_some() && ask.rights == Rights::ReadWrite;
+    let rights = match proposes {
+        true => super::proposing::stored_rights(ask.rights)?,
+        false => ask.rights,
+    };
+    if rights > who.rights.min(Rights::ReadWrite)
+        || proposes && who.rights == Rights::ReadOnly && who.proposal().is_none()
         || place_for(who, path.as_deref().unwrap_or("/")) != Place::Within
     {
         return Err(Error::denied(
@@ -145,13 +152,14 @@ pub(super) fn narrower(
         .with("depth_max", DEPTH_MAX));
     }
     let agent = ask.agent.strip_prefix("agent:").unwrap_or(&ask.agent);
-    Ok(NewKey {
+    let new = NewKey {
         name: agent.to_owned(),
         kind: PrincipalKind::Agent,
         id: agent.to_owned(),
         zone: who.zone.clone(),
-        rights: ask.rights,
+        rights,
         prefix: path,
         expires: Some(who.expires.map_or(ask.until, |own| own.min(ask.until))),
-    })
+    };
+    Ok((new, proposes))
 }

@@ -10,6 +10,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, KeyService, NewKey, Principal, Rights};
 
 use super::oauth_tokens::{Grant, Secrets, hash, is_hash_of, join, split};
+use super::record::Record;
 use super::roster::is_of_user;
 use super::secret::random_text;
 use super::sessions::{ACCOUNT_KEY, is_account_key, is_session};
@@ -150,10 +151,12 @@ async fn create(store: &KeyStore, who: &Context, consent: Consent) -> Result<Str
     let changing = store.changing(who).await?;
     let (now, until) = (store.parts.clock.now(), consent.access.until);
     let holder = delegator(store, &changing, &who.principal, until).await?;
-    let mut new = delegation::narrower(&store.table.load(), &holder, consent.access, now)?;
+    let (mut new, proposes) =
+        delegation::narrower(&store.table.load(), &holder, consent.access, now)?;
     // The key expires with a code that is never used.
     new.expires = Some(until.min(now.plus_nanos(CODE_NANOS)));
-    let key_id = store.make(&changing, new, holder.key_id).await?.info.key_id;
+    let adjust = |record: &mut Record| record.set_delegation(holder.key_id, proposes);
+    let key_id = store.make_with(&changing, new, adjust).await?.info.key_id;
     let (key, code) = (store.find(&key_id)?, random_text(&*store.parts.entropy));
     let mut record = key.record.clone();
     record.grant = Some(Box::new(Grant {
@@ -223,6 +226,14 @@ async fn delegator(
     })
 }
 
+/// Returns the rights that a grant has as its client sees them. A client that proposes writes as usual.
+const fn scope_of(grant: &Record) -> Rights {
+    match grant.proposes {
+        true => Rights::ReadWrite,
+        false => grant.info.rights,
+    }
+}
+
 fn invalid_grant() -> Error {
     Error::unauthenticated(
         "the code or refresh token is invalid, expired or revoked; connect the assistant again",
@@ -260,7 +271,7 @@ fn verify(store: &KeyStore, request: &TokenRequest) -> Result<(Arc<Stored>, Prin
                 .as_ref()
                 .is_none_or(|it| is_within(it, &grant.audience)),
         ),
-        ("scope", key.record.info.rights <= request.rights_max),
+        ("scope", scope_of(&key.record) <= request.rights_max),
     ];
     match checks.into_iter().find(|(_, fits)| !fits) {
         None => Ok((Arc::clone(key), who)),
@@ -284,7 +295,7 @@ async fn exchange(store: &KeyStore, request: &TokenRequest) -> Result<Tokens> {
         access: join(&key.record.info.key_id, &secrets.access, &store.parts.zone),
         refresh: join(&key.record.info.key_id, &secrets.refresh, &store.parts.zone),
         expires_in_seconds: (secrets.expires.0 - now.0) / 1_000_000_000,
-        rights: key.record.info.rights,
+        rights: scope_of(&key.record),
     };
     let secrets = if grant.exchanges.is_empty() {
         record.info.expires = Some(Timestamp(grant.until));

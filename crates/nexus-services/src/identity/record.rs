@@ -17,6 +17,8 @@ pub(super) struct Record {
     /// Present if the key is an OAuth grant.
     pub(super) grant: Option<Box<Grant>>,
     pub(super) is_for_scim: bool,
+    /// Whether the key, which is read-only, can propose changes.
+    pub(super) proposes: bool,
     /// The fingerprint of the master key that an S3 credential needs, which is empty if it needs none.
     /// Earlier releases did not store it.
     pub(super) master: Option<String>,
@@ -74,6 +76,8 @@ struct Message {
     s3_host: Option<String>,
     #[prost(string, repeated, tag = "27")]
     s3_seen_at: Vec<String>,
+    #[prost(bool, tag = "28")]
+    proposes: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -92,6 +96,12 @@ impl Record {
             self.info.id = format!("{}~{}", self.info.id, self.info.key_id);
         }
         self.info.delegated_by = key_id;
+    }
+
+    /// Makes a new key a delegation of another, which may only propose.
+    pub(super) fn set_delegation(&mut self, key_id: Option<String>, proposes: bool) {
+        self.set_parent(key_id);
+        self.proposes = proposes;
     }
 
     /// Returns whether this is a delegated key with this name.
@@ -146,6 +156,7 @@ impl Record {
         let message = Message {
             version: VERSION,
             is_for_scim: self.is_for_scim,
+            proposes: self.proposes,
             master: self.master.clone(),
             s3_host: self.s3_host.clone(),
             s3_seen_at: self.s3_seen_at.clone(),
@@ -215,6 +226,7 @@ impl Record {
             hash,
             grant,
             is_for_scim: message.is_for_scim,
+            proposes: message.proposes,
             master: message.master,
             s3_host: message.s3_host,
             s3_seen_at: message.s3_seen_at,

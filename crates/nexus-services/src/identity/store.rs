@@ -109,14 +109,15 @@ impl KeyStore {
         let mut bearer = delegation::bearer(table, key, self.parts.clock.now())?;
         if key.record.is_for_browser() || key.record.is_for_s3() {
             let parent = table.get(key.record.info.delegated_by.as_ref()?)?;
-            return Some(Principal {
+            let own = Principal {
                 expires: bearer.expires,
                 revocation: bearer.revocation,
                 ..self.bearer(table, parent)?
-            });
+            };
+            return Some(own.proposing(self.proposal_of(table, parent)));
         }
         bearer.rights = bearer.rights.min(self.ceiling(table, key)?);
-        Some(bearer)
+        Some(bearer.proposing(self.proposal_of(table, key)))
     }
 
     /// Describes a key, with its rights capped at those of its user.
@@ -189,7 +190,12 @@ impl KeyStore {
         })
     }
 
-    pub(super) async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
+    pub(super) async fn create(
+        &self,
+        who: &Context,
+        new: NewKey,
+        proposes: bool,
+    ) -> Result<CreatedKey> {
         let changing = self.changing(who).await?;
         let account = self.roster.as_ref().and_then(|it| it.users.get(&new.id));
         if new.kind == PrincipalKind::User && account.is_some_and(|it| it.deleted.is_some()) {
@@ -199,19 +205,21 @@ impl KeyStore {
             )
             .with("user", &new.id));
         }
-        self.make(&changing, new, None).await
+        let adjust = |record: &mut Record| record.proposes = proposes;
+        self.make_with(&changing, new, adjust).await
     }
 
     pub(super) async fn delegate(&self, who: &Context, ask: Delegate) -> Result<CreatedKey> {
         let changing = self.changing(who).await?;
-        let new = delegation::narrower(
+        let (new, proposes) = delegation::narrower(
             &self.table.load(),
             &who.principal,
             ask,
             self.parts.clock.now(),
         )?;
-        self.make(&changing, new, who.principal.key_id.clone())
-            .await
+        let parent = who.principal.key_id.clone();
+        let adjust = |record: &mut Record| record.set_delegation(parent, proposes);
+        self.make_with(&changing, new, adjust).await
     }
 
     /// Creates a key unless a non-expiring admin key exists.
@@ -249,6 +257,7 @@ impl KeyStore {
         let changing = self.changing(who).await?;
         let stored = self.find(key_id)?;
         let mut record = stored.record.clone();
+        record.proposes &= update.rights.is_none() && update.rights_max != Some(Rights::ReadOnly);
         record.info = rules::updated(record.info, update, self.parts.clock.now())?;
         self.change(&changing, &stored, record).await
     }
@@ -310,6 +319,7 @@ impl KeyStore {
             hash: secret.hash(),
             grant: None,
             is_for_scim: false,
+            proposes: false,
             master: None,
             s3_host: None,
             s3_seen_at: Vec::new(),
@@ -436,6 +446,7 @@ impl KeyStore {
         if let (Some(before), Some(after)) = (old.get(key_id), &stored)
             && (after.record.grant.is_some() || after.record.is_for_s3())
             && after.record.info == before.record.info
+            && after.record.proposes == before.record.proposes
         {
             // Only the tokens of an OAuth grant or the hosts of an S3 credential have changed, so its
             // requests continue.

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
+use nexus_api::proposal_paths;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_relations::Access;
@@ -11,11 +12,12 @@ use nexus_service_api::helpers::is_permitted;
 use nexus_service_api::{
     Action, Authorizer, Clock, Context, HIDDEN, KeyService, Place, Places, Rights, Settings, Target,
 };
-use nexus_service_api::{PendingChange, Principal};
+use nexus_service_api::{PendingChange, Principal, PrincipalKind};
 
 use super::effective_access::EffectiveAccess;
 use super::grant_ancestors::GrantAncestors;
 use super::personal::Personal;
+use super::proposals;
 use super::relation_store::RelationStore;
 use super::run_forks::{InRunFork, is_across_subfork, is_in_subfork};
 use super::shares::Shares;
@@ -31,6 +33,7 @@ use crate::authorizer::KeyAuthorizer;
 ///   file.
 /// * A [run fork](nexus_api::run_forks) is hidden from everyone but its creator, who has the same
 ///   roles in it as on the original files.
+/// * A [proposal](nexus_api::proposal_paths) is a run fork that is hidden from administrators too.
 /// * A [guest](nexus_service_api::Guest) has only the roles that were granted to it.
 ///
 /// Open the zone with this authorizer first, then call [`open`](Self::open) on that zone. Before
@@ -112,11 +115,19 @@ impl SharingAuthorizer {
         Ok(has_any.then_some(shares))
     }
 
-    /// The root may contain subforks, which are hidden even from guests who are administrators.
+    /// The root may contain proposals, which are hidden even from administrators, and subforks, which
+    /// are hidden from those who are guests.
     fn reaches_all_below(&self, who: &Context, path: &str) -> bool {
-        let has_none = || self.shares().is_ok_and(|it| !it.places.has_run_forks());
-        (who.principal.guest().is_none() || path != "/" || has_none())
-            && self.by_key.reaches_all_below(who, path)
+        let hides_forks = || match who.principal.guest() {
+            Some(_) => self
+                .shares()
+                .ok()
+                .is_none_or(|it| it.places.has_run_forks()),
+            // The node's own services leave out proposals themselves. Its mount has a session.
+            None if who.principal.kind == PrincipalKind::System && who.session.is_none() => false,
+            None => self.shares().is_ok_and(|it| it.places.has_proposals()),
+        };
+        !(path == "/" && hides_forks()) && self.by_key.reaches_all_below(who, path)
     }
 
     fn shares(&self) -> Result<Arc<Shares>> {
@@ -133,7 +144,9 @@ impl SharingAuthorizer {
 impl Authorizer for SharingAuthorizer {
     async fn authorize(&self, who: &Context, action: Action, target: Target<'_>) -> Result<()> {
         let stats_root = action == Action::Stat && target.path == "/";
-        if !stats_root && is_across_subfork(&who.principal, target) {
+        if !stats_root && is_across_subfork(&who.principal, target)
+            || proposals::is_closed(&who.principal, target.path)
+        {
             return Err(denied("this path is not shared with you", target).with(HIDDEN, true));
         }
         if who.principal.rights == Rights::Admin {
@@ -148,19 +161,22 @@ impl Authorizer for SharingAuthorizer {
             }
             Box::pin(shares.check_entry(who, guest, action, entry)).await?;
         }
-        shares.check_system_skills(action, target.path)?;
-        let fork = shares.in_run_fork(who, target.inodes).await?;
+        let path = target.path;
+        let in_tree = proposal_paths::id_of(path).map_or(path, |_| proposal_paths::ordinary(path));
+        shares.check_skills(who, action, in_tree)?;
+        let fork = shares.in_run_fork(who, target).await?;
         let target = InRunFork::target(fork.as_ref(), target);
         let by_role = match &fork {
             None => {
                 shares.with_access_if_any(who, |effective| allows(effective, action, target))?
             }
             Some(fork) => Some(shares.with_access(who, |effective| {
-                allows(effective, action, target) || fork.allows(effective, action, exists(target))
+                allows(effective, action, target)
+                    || !fork.is_proposal(path) && fork.allows(effective, action, exists(target))
             })?),
         };
         let Some(is_allowed) = by_role else {
-            return self.by_key.judge(who, action, target.path);
+            return self.by_key.judge(who, action, path);
         };
         // Check `Create` as `Write`. The key's error names the action, which would reveal whether a
         // hidden file exists.
@@ -169,7 +185,7 @@ impl Authorizer for SharingAuthorizer {
         } else {
             action
         };
-        self.by_key.judge(who, reported_action, target.path)?;
+        self.by_key.judge(who, reported_action, path)?;
         if is_allowed || Box::pin(shares.opens_personal(who, action, target)).await? {
             return Ok(());
         }
@@ -183,14 +199,15 @@ impl Authorizer for SharingAuthorizer {
     async fn visible(&self, who: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {
         let mut seen = self.by_key.visible(who, targets).await?;
         for (is_seen, target) in seen.iter_mut().zip(targets) {
-            *is_seen &= !is_across_subfork(&who.principal, *target);
+            *is_seen &= !is_across_subfork(&who.principal, *target)
+                && !proposals::is_unlisted(&who.principal, target.path);
         }
         let Some(shares) = self.binding(who)? else {
             return Ok(seen);
         };
         let mut forks = Vec::with_capacity(targets.len());
         for target in targets {
-            forks.push(shares.in_run_fork(who, target.inodes).await?);
+            forks.push(shares.in_run_fork(who, *target).await?);
         }
         let targets = forks.iter().zip(targets);
         let targets: Vec<_> = targets
@@ -268,7 +285,7 @@ impl Authorizer for SharingAuthorizer {
         let Some(shares) = self.binding(who)? else {
             return Ok(());
         };
-        let fork = shares.in_run_fork(who, target.inodes).await?;
+        let fork = shares.in_run_fork(who, target).await?;
         if action == Action::Delete && fork.is_some_and(|fork| fork.is_own_top()) {
             return Ok(());
         }

@@ -1,5 +1,5 @@
-//! Protects the personal directories for memories and trajectories, and the system skills, which
-//! only administrators may change.
+//! Protects the personal directories for memories and trajectories, the system skills, which only
+//! administrators may change, and the shared skills, which an agent changes only by approving one.
 //!
 //! A personal directory is `users/ID` or `agents/ID` below a *root*, which is a directory called
 //! `memories` or `trajectories`, or a registered memory directory. Only its owner or an
@@ -28,13 +28,14 @@ use super::shares::Shares;
 
 const ROOT_NAMES: [&str; 2] = ["memories", "trajectories"];
 const SKILLS: &str = "/skills";
+const SHARED_SKILLS: &str = "/skills/shared";
 const SYSTEM_SKILLS: &str = "/skills/system";
 /// All users share these directories, so the user who happens to create one does not own it.
 const COMMON: [&str; 8] = [
     "/memories/zone",
     "/memories/global",
     "/playbooks",
-    "/skills/shared",
+    SHARED_SKILLS,
     "/skills/proposed",
     SYSTEM_SKILLS,
     "/.agents",
@@ -98,6 +99,25 @@ fn is_system_skill(path: &str) -> bool {
     nexus_api::path::is_within(path, SYSTEM_SKILLS)
 }
 
+fn is_shared_skill(path: &str) -> bool {
+    nexus_api::path::is_within(path, SHARED_SKILLS)
+}
+
+/// Refuses a change at a path of the skills that a caller without admin rights may not change.
+fn check_tier(who: &Context, path: &str) -> Result<()> {
+    if is_system_skill(path) {
+        return Err(only_administrators(path));
+    }
+    let who = &who.principal;
+    if who.kind == PrincipalKind::Agent && !who.is_approving() && is_shared_skill(path) {
+        return Err(Error::denied(
+            "an agent cannot change /skills/shared directly; publish the skill for approval instead",
+        )
+        .with("path", path.escape_debug()));
+    }
+    Ok(())
+}
+
 /// A path that is a personal directory if `root` is a root.
 struct Directory<'p> {
     root: &'p str,
@@ -134,10 +154,11 @@ fn guards(change: &PendingChange<'_>) -> bool {
     let path = change.path;
     match change.effect {
         Effect::MovesDirectory(_) | Effect::CopiesDirectory(_) => true,
-        Effect::Modifies => is_system_skill(path),
+        Effect::Modifies => is_system_skill(path) || is_shared_skill(path),
         _ => {
             is_fixed(path)
                 || is_system_skill(path)
+                || is_shared_skill(path)
                 || above_group(path).is_some()
                 || above_group(split(path).0).is_some()
         }
@@ -196,11 +217,11 @@ impl Shares {
         )
     }
 
-    /// Refuses a change to the system skills. Called only for callers that are not administrators.
-    pub(super) fn check_system_skills(&self, action: Action, path: &str) -> Result<()> {
+    /// Refuses a change to protected skills. Called only for callers that are not administrators.
+    pub(super) fn check_skills(&self, who: &Context, action: Action, path: &str) -> Result<()> {
         let changes = !matches!(action, Action::Stat | Action::Read);
-        match changes && self.personal.is_some() && is_system_skill(&self.in_tree(path)) {
-            true => Err(only_administrators(path)),
+        match changes && self.personal.is_some() {
+            true => check_tier(who, &self.in_tree(path)).map_err(|error| self.with_own_path(error)),
             false => Ok(()),
         }
     }
@@ -380,7 +401,7 @@ impl Shares {
                 ..*change
             };
             if !is_admin {
-                self.check_top(change)
+                self.check_top(who, change)
                     .await
                     .map_err(|error| self.with_own_path(error))?;
                 self.check_nested(personal, change, changes_groups)
@@ -484,13 +505,16 @@ impl Shares {
     }
 
     /// Protects `/memories`, `/trajectories` and `/skills` from being moved or replaced.
-    async fn check_top(&self, change: &PendingChange<'_>) -> Result<()> {
+    async fn check_top(&self, who: &Context, change: &PendingChange<'_>) -> Result<()> {
         let path = change.path;
+        check_tier(who, path)?;
         match change.effect {
-            _ if is_system_skill(path) => Err(only_administrators(path)),
             Effect::MovesDirectory(from) if is_fixed(from) => Err(not_replaceable(from)),
             Effect::Removes if path == SKILLS && self.exists(SYSTEM_SKILLS).await? => {
                 Err(only_administrators(path))
+            }
+            Effect::Removes if path == SKILLS && self.exists(SHARED_SKILLS).await? => {
+                check_tier(who, SHARED_SKILLS)
             }
             Effect::CreatesDirectory | Effect::Removes | Effect::Modifies => Ok(()),
             // Only a directory that passed this check can be restored here. Restoring `/skills` is

@@ -10,7 +10,7 @@
 //! the guests who come through that fork, and hidden from all other guests, including administrators.
 
 use nexus_api::run_forks::{SUBFORK, subfork_of};
-use nexus_api::{Grant, Role, Sharing};
+use nexus_api::{Grant, Role, Sharing, proposal_paths};
 use nexus_kernel::{Error, Result};
 use nexus_relations::Access;
 use nexus_service_api::guest::PEER;
@@ -53,12 +53,24 @@ pub(super) struct InRunFork {
 }
 
 impl InRunFork {
-    /// Returns the target on which to check roles.
+    /// Returns the target on which to check roles. The top of a proposal stands for the root.
     pub(super) fn target<'a>(fork: Option<&'a Self>, target: Target<'a>) -> Target<'a> {
-        Target {
-            path: target.path,
-            inodes: fork.map_or(target.inodes, |fork| &fork.inodes),
+        match (fork, proposal_paths::id_of(target.path)) {
+            (None, _) => target,
+            (Some(fork), None) => Target {
+                path: target.path,
+                inodes: &fork.inodes,
+            },
+            (Some(fork), Some(_)) => Target {
+                path: proposal_paths::ordinary(target.path),
+                inodes: &fork.inodes[1..],
+            },
         }
+    }
+
+    /// Returns whether the innermost fork on a path is a proposal, which allows nothing beyond the roles.
+    pub(super) fn is_proposal(&self, path: &str) -> bool {
+        self.top == 1 && proposal_paths::contains(path)
     }
 
     /// Returns whether the path is the top directory of the caller's own fork.
@@ -97,7 +109,7 @@ impl Shares {
     pub(super) async fn in_run_fork(
         &self,
         who: &Context,
-        inodes: &[u64],
+        Target { path, inodes }: Target<'_>,
     ) -> Result<Option<InRunFork>> {
         let Some(RunForkPath { originals, forks }) = self.run_forks_on(inodes).await? else {
             return Ok(None);
@@ -108,7 +120,10 @@ impl Shares {
             inodes: originals,
             top: 0,
         };
-        let system = admitted_to(&who.principal).map(|_| Principal::system().actor());
+        let entered =
+            proposal_paths::id_of(path).filter(|id| who.principal.entered_proposal() == Some(*id));
+        let admission = admitted_to(&who.principal).or(entered);
+        let system = admission.map(|_| Principal::system().actor());
         // A guest has roles only below its mounted directory. The root follows, as the subfork's original.
         if is_in_subfork(&who.principal) && inodes.len() > 1 {
             fork.inodes[0] = inodes[1];

@@ -3,8 +3,9 @@
 //! Any site that still has the base may merge. The result is a further version that outranks its
 //! inputs and does not replace them, so it can neither hide a later edit nor bring a deleted file back.
 
+use bytes::Bytes;
 use nexus_kernel::Result;
-use nexus_text::{LINE_STEPS_MAX, Merged, TEXT_BYTES_MAX, as_text, breaks_structure, merge_file};
+use nexus_text::{LINE_STEPS_MAX, LineCodec, Merged, TEXT_BYTES_MAX, breaks_structure, merge_file};
 use nexus_tree::compute::compute;
 
 use super::Engine;
@@ -18,7 +19,7 @@ pub(super) const BASES_MAX: usize = 10_000;
 const IN_PLACE_BYTES_MAX: u64 = 1 << 10;
 
 /// A merged text, with its appends if both sides only appended.
-type Combined = (String, Option<Appends>);
+type Combined<T = Vec<u8>> = (T, Option<Appends>);
 
 #[nexus_macros::declare_send]
 impl Engine {
@@ -96,9 +97,9 @@ impl Engine {
             && own.has_root_of(&other)
             && sides[0].is_same_entry(sides[1])
         {
-            let append = move |[ours, theirs]: [String; 2]| {
-                let merged = own.merge(&ours, &other, &theirs);
-                let (text, all) = merged.or_else(|| other.merge(&theirs, &own, &ours))?;
+            let append = move |[ours, theirs]: [String; 2], codec: LineCodec| {
+                let merged = own.merge(&ours, &other, &theirs, codec);
+                let (text, all) = merged.or_else(|| other.merge(&theirs, &own, &ours, codec))?;
                 (!breaks_structure(&path, [&ours, &theirs], &text)).then_some((text, Some(all)))
             };
             return self.with_texts([ours, theirs], append).await;
@@ -106,7 +107,7 @@ impl Engine {
         let Some(base) = self.base(old, sides, last_base).await? else {
             return Ok(None);
         };
-        let merge = move |texts: [String; 3]| {
+        let merge = move |texts: [String; 3], _: LineCodec| {
             let texts = texts.each_ref().map(String::as_str);
             match merge_file(&path, texts, LINE_STEPS_MAX)? {
                 Merged::Clean(text) => Some((text, None)),
@@ -116,26 +117,34 @@ impl Engine {
         self.with_texts([base, ours, theirs], merge).await
     }
 
-    /// Runs a merge, unless one of its inputs is too large, missing or not text.
+    /// Runs a merge, unless one of its inputs is too large, missing, not text or in another encoding.
     async fn with_texts<const N: usize>(
         &self,
         sources: [Source; N],
-        merge: impl FnOnce([String; N]) -> Option<Combined> + Send + 'static,
+        merge: impl FnOnce([String; N], LineCodec) -> Option<Combined<String>> + Send + 'static,
     ) -> Result<Option<Combined>> {
         let largest = sources.iter().map(|it| it.size).fold(0, u64::max);
         if largest > TEXT_BYTES_MAX {
             return Ok(None);
         }
-        let mut texts = [const { String::new() }; N];
-        for (text, source) in texts.iter_mut().zip(&sources) {
-            match self.store.read(source).await?.and_then(|it| as_text(&it)) {
-                Some(read) => *text = read,
+        let mut contents = [const { Bytes::new() }; N];
+        for (content, source) in contents.iter_mut().zip(&sources) {
+            match self.store.read(source).await? {
+                Some(read) => *content = read,
                 None => return Ok(None),
             }
         }
+        let merge = move || {
+            let (mut codec, mut texts) = (LineCodec::default(), [const { String::new() }; N]);
+            for (text, content) in texts.iter_mut().zip(contents) {
+                *text = codec.decode(&content)?;
+            }
+            let (text, appends) = merge(texts, codec)?;
+            Some((codec.encode(text)?, appends))
+        };
         match largest <= IN_PLACE_BYTES_MAX {
-            true => Ok(merge(texts)),
-            false => compute(move || merge(texts)).await,
+            true => Ok(merge()),
+            false => compute(merge).await,
         }
     }
 

@@ -126,6 +126,34 @@ async fn appends_of_three_sites_are_all_kept_whenever_they_meet() {
 }
 
 #[tokio::test]
+async fn appends_and_edits_are_merged_in_the_encoding_of_the_file() {
+    let latin: fn(&str) -> Vec<u8> = |text| text.chars().map(|it| it as u8).collect();
+    let wide: fn(&str) -> Vec<u8> = |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for (encode, mark) in [(latin, ""), (wide, "\u{feff}")] {
+        let [a, b] = sites().await;
+        let whole = |text: &str| encode(&format!("{mark}{text}"));
+        let options = WriteOptions::default;
+        for path in ["/log", "/text"] {
+            let written = a.files.write(path, whole("ä\n-\nö\n").into(), options());
+            written.await.unwrap();
+        }
+        settle(&[&a, &b]).await;
+        for (site, line, text) in [(&a, "é\n", "Ä\n-\nö\n"), (&b, "ß\n", "ä\n-\nÖ\n")] {
+            let appended = site.files.append("/log", encode(line).into(), options());
+            appended.await.unwrap();
+            let written = site.files.write("/text", whole(text).into(), options());
+            written.await.unwrap();
+        }
+        settle(&[&a, &b]).await;
+        let text = b.files.read("/text", At::Latest).await.unwrap().bytes;
+        assert_eq!(text, whole("Ä\n-\nÖ\n"));
+        let log = b.files.read("/log", At::Latest).await.unwrap().bytes;
+        let orders = ["ä\n-\nö\né\nß\n", "ä\n-\nö\nß\né\n"].map(whole);
+        assert!(orders.contains(&log.to_vec()), "{log:?}");
+    }
+}
+
+#[tokio::test]
 async fn two_rewrites_are_not_taken_for_appends_to_an_emptied_file() {
     let [a, b] = sites().await;
     a.write("/log", "old\n").await;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_api::proposal_paths::ordinary;
 use nexus_service_api::{Context, HookCall, PrincipalKind};
 
 use super::Caller;
@@ -20,12 +21,13 @@ impl Caller {
         is_maintenance(&self.context) || self.is_another_site()
     }
 
+    /// Hooks see an operation in a proposal at the path that it would change.
     pub(crate) fn intent(&self, action: &'static str, path: &str, size: u64) -> Intent {
         Intent {
             call: HookCall {
                 before: true,
                 action,
-                path: path.to_owned(),
+                path: ordinary(path).to_owned(),
                 old_path: None,
                 actor: self.actor(),
                 size,

@@ -18,6 +18,7 @@ fn change(inos: &[u64]) -> Changed {
         entries: Vec::new(),
         moves_directory: false,
         permissions: false,
+        parts: Vec::new(),
     }
 }
 

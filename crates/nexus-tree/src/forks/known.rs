@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nexus_kernel::{Freshness, Result};
+use nexus_kernel::{Freshness, Result, Revision};
 
 use super::parts::{Part, PartRecord};
 use crate::keys;
@@ -34,19 +34,19 @@ impl Tree {
         Ok(Some(part))
     }
 
-    /// Returns the revisions from which a fork inherits: its own base revision and, if the origin's
-    /// tree contains forks, their base revisions.
-    pub async fn bases_of(&self, part: &Part) -> Result<BTreeSet<u64>> {
-        let mut bases = BTreeSet::new();
-        let mut seen = BTreeSet::new();
-        let mut rest = vec![part.fork()];
-        while let Some(number) = rest.pop() {
-            if number == 0 || !seen.insert(number) {
-                continue;
-            }
-            if let Some(part) = self.part(number).await? {
-                bases.insert(part.record.base);
-                rest.extend(part.record.pairs.iter().map(|pair| pair.source));
+    /// Returns the revisions from which a fork with this base inherits: the base itself and, if the
+    /// origin's tree contains forks, the bases that they had then.
+    pub async fn bases_of(&self, fork: &PartRecord, base: Revision) -> Result<BTreeSet<Revision>> {
+        let (mut bases, mut seen) = (BTreeSet::from([base]), BTreeSet::new());
+        let mut rest: Vec<_> = fork.pairs.iter().map(|pair| (pair.source, base)).collect();
+        while let Some((number, at)) = rest.pop() {
+            if number != 0
+                && let Some(part) = self.part(number).await?
+                && seen.insert((part.fork(), at))
+            {
+                let base = self.epoch(&part, Some(at)).await?.base;
+                bases.insert(base);
+                rest.extend(part.record.pairs.iter().map(|pair| (pair.source, base)));
             }
         }
         Ok(bases)

@@ -88,6 +88,7 @@ pub struct Part {
 }
 
 impl Part {
+    /// Returns the revision that was forked. Later bases are in the fork's [epochs](super::epochs).
     pub fn base(&self) -> Revision {
         Revision(self.record.base)
     }
@@ -100,6 +101,11 @@ impl Part {
     /// Returns the number of the fork.
     pub fn fork(&self) -> u64 {
         self.record.fork()
+    }
+
+    /// Returns the numbers of all parts of the fork.
+    pub fn numbers(&self) -> Vec<u64> {
+        self.record.pairs.iter().map(|pair| pair.part).collect()
     }
 
     /// Returns whether another part belongs to the same fork.

@@ -1,10 +1,13 @@
 //! The revisions that a fork pins, and the check whether any name outside a fork still points into
 //! it.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use nexus_kernel::{Result, Revision, Scan};
+use nexus_kernel::{Result, Revision, Scan, Value};
 use prost::Message;
 
+use super::epochs::{ConflictRecord, Epoch};
 use super::numbers::part_of;
 use super::parts::Part;
 use crate::keys;
@@ -23,6 +26,69 @@ pub struct MergedRecord {
     /// The latest merges, oldest first. Earlier releases ignore this field and do not write it.
     #[prost(message, repeated, tag = "2")]
     pub recent: Vec<PastMerge>,
+    /// The latest merges of only some entries, oldest first. Earlier releases offer those entries again.
+    #[prost(message, repeated, tag = "8")]
+    pub partial: Vec<PartialMerge>,
+}
+
+impl MergedRecord {
+    /// Decodes a row. Its revision is the commit of the merge that wrote it.
+    pub fn read(row: Value) -> Result<Self> {
+        let mut record: Self = records::decode(row.bytes)?;
+        if let Some(last) = record.partial.last_mut().filter(|it| it.commit == 0) {
+            last.commit = row.revision.0;
+        } else if let Some(last) = record.recent.last_mut() {
+            last.commit = row.revision.0;
+        }
+        Ok(record)
+    }
+
+    /// Returns the states of the fork from which the next merge counts changes.
+    pub fn pinned(&self) -> BTreeSet<Revision> {
+        let since = self
+            .partial
+            .iter()
+            .filter(|it| it.base == self.revision && !it.taken.is_empty());
+        since
+            .map(|it| it.merged)
+            .chain([self.revision])
+            .map(Revision)
+            .collect()
+    }
+
+    /// Returns those of the [pinned](Self::pinned) states that no update has replaced.
+    pub fn pinned_in(&self, epoch: Epoch) -> BTreeSet<Revision> {
+        self.pinned().split_off(&epoch.since)
+    }
+}
+
+/// A merge of only some entries.
+#[derive(Clone, PartialEq, Message)]
+pub struct PartialMerge {
+    /// The revision of the fork that had last been merged as a whole.
+    #[prost(uint64, tag = "1")]
+    pub base: u64,
+    /// The revision of the merge's commit, or 0 if that wrote the row.
+    #[prost(uint64, tag = "2")]
+    pub commit: u64,
+    /// The revision of the fork from which later changes of the taken inodes count.
+    #[prost(uint64, tag = "3")]
+    pub merged: u64,
+    /// Whether the merge left the target unchanged.
+    #[prost(bool, tag = "4")]
+    pub is_empty: bool,
+    #[prost(message, repeated, tag = "5")]
+    pub taken: Vec<TakenInode>,
+}
+
+/// An inode of a fork whose changes a [`PartialMerge`] has merged.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct TakenInode {
+    #[prost(uint64, tag = "1")]
+    pub ino: u64,
+    /// The inode of the target that received them, or 0.
+    #[prost(uint64, tag = "2")]
+    pub counterpart: u64,
 }
 
 /// One merge in a [`MergedRecord`].
@@ -44,20 +110,32 @@ pub struct PastMerge {
 
 #[nexus_macros::declare_send]
 impl Tree {
-    /// Returns the pins of a fork: its base revisions, the revision that created it, and the
-    /// revision last merged into each target.
+    /// Returns the pins of a fork: its base revisions, the revision that created it, the
+    /// revision last merged into each target, and the common ancestors of its conflicts.
     pub async fn pins_of_fork(&self, part: &Part) -> Result<Vec<(Revision, Bytes)>> {
         let fork = part.fork();
-        let bases = self.bases_of(part).await?.into_iter().map(Revision);
+        let epoch = self.epoch(part, None).await?;
+        let bases = self.bases_of(&part.record, epoch.base).await?.into_iter();
         let mut pins: Vec<_> = bases.map(|at| (at, keys::fork_pin(at, fork))).collect();
         pins.push((part.since, keys::pin(part.since, "")));
         let mut merges = self.scanner(Scan::forward(keys::merges_of(fork), PAGE));
         while let Some(row) = merges.next_row().await? {
             let target = keys::last_number(&row.key);
-            let merged: MergedRecord = records::decode(row.value.bytes)?;
-            let at = Revision(merged.revision);
-            pins.push((at, keys::merge_pin(at, fork, target)));
+            for at in MergedRecord::read(row.value)?.pinned_in(epoch) {
+                pins.push((at, keys::merge_pin(at, fork, target)));
+            }
         }
+        let mut conflicts = self.scanner(Scan::forward(keys::fork_conflicts(fork), PAGE));
+        let mut ancestors = BTreeSet::new();
+        while let Some(row) = conflicts.next_row().await? {
+            let conflict: ConflictRecord = records::decode(row.value.bytes)?;
+            ancestors.extend((conflict.base != 0).then_some(Revision(conflict.base)));
+        }
+        pins.extend(
+            ancestors
+                .into_iter()
+                .map(|at| (at, keys::conflict_pin(at, fork))),
+        );
         Ok(pins)
     }
 

@@ -15,7 +15,7 @@ use super::parts::{Part, PartRecord};
 use crate::keys;
 use crate::records;
 use crate::tree::Tree;
-use crate::types::At;
+use crate::types::{At, Ino};
 
 /// The number of rows to read at a time.
 const PAGE: usize = 500;
@@ -30,6 +30,12 @@ impl PartRecord {
     pub fn is_run_fork(&self) -> bool {
         nexus_api::run_forks::is_name(&self.name)
     }
+
+    /// Returns whether this is the fork or a subfork of a proposal.
+    pub fn is_proposal(&self) -> bool {
+        self.parent == Ino::ROOT.0
+            && nexus_api::proposal_paths::contains(&format!("/{}", self.name))
+    }
 }
 
 #[nexus_macros::declare_send]
@@ -39,17 +45,24 @@ impl Tree {
         self.run_forks.load(Ordering::Acquire)
     }
 
+    /// Returns whether the zone may have a proposal, now or in its history.
+    pub fn has_proposals(&self) -> bool {
+        self.proposals.load(Ordering::Acquire)
+    }
+
     /// Notes a new fork. Call this before the commit that creates the fork becomes visible.
     pub fn expect_fork(&self, record: &PartRecord) {
         self.run_forks
             .fetch_or(record.is_run_fork(), Ordering::AcqRel);
+        self.proposals
+            .fetch_or(record.is_proposal(), Ordering::AcqRel);
     }
 
-    /// Checks whether the store contains a run fork. Call this before the zone serves any request.
+    /// Checks whether the store contains run forks and proposals. Call this before the zone serves any request.
     pub async fn look_for_run_forks(&self) -> Result<()> {
         let view = self.view(At::Latest).await?;
         let mut parts = view.scanner(keys::all_parts(), PAGE);
-        while !self.has_run_forks()
+        while !self.has_proposals()
             && let Some(page) = parts.next_page().await?
         {
             for row in page {
@@ -127,11 +140,12 @@ impl Tree {
         Ok(false)
     }
 
-    /// Returns the inodes from the root to a fork's origin at the time of the fork, or `None` if
+    /// Returns the inodes from the root to a fork's origin at its base, or `None` if
     /// they are no longer known.
     async fn way_to_origin(&self, fork: &Part) -> Result<Option<Vec<u64>>> {
         let view = self.view(At::Latest).await?;
-        match view.as_of(fork.base()).path_of(fork.record.origin).await {
+        let base = self.epoch(fork, None).await?.base;
+        match view.as_of(base).path_of(fork.record.origin).await {
             Ok(found) => Ok(found.map(|(_, way)| way)),
             Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::Corrupt) => Err(error),
             Err(_) => Ok(None),

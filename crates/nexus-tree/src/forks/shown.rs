@@ -2,7 +2,7 @@
 //! own. The code calls them "shown".
 //!
 //! The origin's state at the base revision never changes. An inherited value can therefore be
-//! cached indefinitely, and the only guard that it needs is that the fork still has no row for it.
+//! cached until the fork is updated, and needs a guard that the fork still has no row for it.
 
 use crate::Compiled;
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use nexus_kernel::{Freshness, Guard, Kind, Result, Revision};
 use nexus_service_api::helpers::none_if;
 
+use super::epochs::Epoch;
 use super::numbers::{WHITEOUT, is_forked, part_of};
 use super::parts::Part;
 use crate::cache::{CachedDentry, CachedInode};
@@ -35,14 +36,16 @@ impl<'a> View<'a> {
         Ok(part.filter(|part| self.at.is_none_or(|at| at >= part.since)))
     }
 
-    /// Returns a view of the fork's base revision.
-    fn origin(&self, part: &Part) -> Self {
-        Self {
-            tree: self.tree,
-            at: Some(part.base()),
-            fresh: false,
-            overlay: None,
-        }
+    /// Returns a view of the fork's base revision, and the epoch that has this base.
+    async fn origin(&self, part: &Part) -> Result<(Self, Epoch)> {
+        let epoch = self.epoch(part).await?;
+        Ok((Self::latest(self.tree).as_of(epoch.base), epoch))
+    }
+
+    /// Returns the revision that inherited entries carry. In a baseline it is that of no row, so
+    /// that a comparison examines every row.
+    fn shown_since(&self, part: &Part, epoch: Epoch) -> Revision {
+        self.baseline_of(part).map_or(epoch.since, |_| part.since)
     }
 
     /// Returns an inherited inode of a fork.
@@ -50,7 +53,7 @@ impl<'a> View<'a> {
         let Some(part) = self.part(ino).await? else {
             return Ok(None);
         };
-        let origin = self.origin(&part);
+        let (origin, epoch) = self.origin(&part).await?;
         let source = part.source_of(ino);
         let Some(found) = Box::pin(origin.inode(source)).await? else {
             return Ok(None);
@@ -58,6 +61,16 @@ impl<'a> View<'a> {
         let mut record = found.record.clone();
         if ino == part.root() {
             root_record(&mut record, &part);
+            if self.baseline_of(&part).is_some() {
+                // The fork may have been moved, which is not a change in it.
+                let real = Self {
+                    baseline: None,
+                    ..*self
+                };
+                if let Some(root) = Box::pin(real.inode(ino)).await? {
+                    (record.parent, record.name) = (root.record.parent, root.record.name.clone());
+                }
+            }
         } else if record.is_dir() || record.links == 1 {
             let Some(parent) = part.shown(record.parent) else {
                 return Ok(None);
@@ -71,7 +84,11 @@ impl<'a> View<'a> {
             record.links = u32::try_from(names.len()).unwrap_or(u32::MAX);
             (record.parent, record.name) = (parent, name);
         }
-        let revision = part.since;
+        if !record.is_dir() {
+            let added = self.added_versions(&part, epoch, ino).await?;
+            record.renumber(record.version + added);
+        }
+        let revision = self.shown_since(&part, epoch);
         Ok(Some(Arc::new(CachedInode { record, revision })))
     }
 
@@ -80,10 +97,10 @@ impl<'a> View<'a> {
         let Some(part) = self.part(parent).await? else {
             return Ok(None);
         };
-        let origin = self.origin(&part);
+        let (origin, epoch) = self.origin(&part).await?;
         let found = Box::pin(origin.dentry(part.source_of(parent), name)).await?;
         let shown = found.and_then(|(dentry, _)| shown(&part, dentry));
-        Ok(shown.map(|dentry| (dentry, part.since)))
+        Ok(shown.map(|dentry| (dentry, self.shown_since(&part, epoch))))
     }
 
     /// Returns up to `limit` inherited entries of a directory, starting after `after`.
@@ -96,7 +113,7 @@ impl<'a> View<'a> {
         let Some(part) = self.part(dir).await? else {
             return Ok((Vec::new(), None));
         };
-        let origin = self.origin(&part);
+        let (origin, _) = self.origin(&part).await?;
         let (mut children, last) =
             Box::pin(origin.children(part.source_of(dir), after, limit)).await?;
         children.retain_mut(|child| match shown(&part, child.dentry) {
@@ -115,11 +132,16 @@ impl<'a> View<'a> {
         let Some(part) = self.part(ino).await? else {
             return Ok(None);
         };
-        let own = self.get(&keys::own_metadata(ino)).await?;
-        if own.is_some_and(|own| self.at.is_none_or(|at| own.revision <= at)) {
-            return Ok(None);
+        if self.baseline_of(&part).is_none() {
+            let mark = keys::own_metadata(ino);
+            let own = self.get(&mark).await?;
+            if own.is_some_and(|own| self.at.is_none_or(|at| own.revision <= at))
+                || !self.inherits(ino, &mark, false).await?
+            {
+                return Ok(None);
+            }
         }
-        let origin = self.origin(&part);
+        let (origin, _) = self.origin(&part).await?;
         Box::pin(origin.metadata_of(part.source_of(ino)))
             .await
             .map(Some)
@@ -136,7 +158,7 @@ impl<'a> View<'a> {
             let first = (record.parent, record.name.clone());
             let mut candidates = self.names_on_record(ino).await?;
             if let Some(part) = self.part(ino).await? {
-                let origin = self.origin(&part);
+                let (origin, _) = self.origin(&part).await?;
                 let source = part.source_of(ino);
                 if let Some(found) = Box::pin(origin.inode(source)).await? {
                     candidates.extend(origin.names_below(&part, source, &found.record).await?);
@@ -228,7 +250,7 @@ impl<'a> View<'a> {
     }
 
     /// Returns where the history of a fork's inode continues: the origin's inode and its state at
-    /// the time of the fork.
+    /// the base that the fork has in this view.
     pub async fn history_before_fork(&self, ino: u64) -> Result<Option<(u64, Arc<CachedInode>)>> {
         let Some(part) = self.part(ino).await? else {
             return Ok(None);
@@ -236,15 +258,30 @@ impl<'a> View<'a> {
         let source = part.source_of(ino);
         // If the file left the fork and the fork was then removed, the origin's history may have
         // been collected.
-        let found = none_if(Kind::NotFound, self.origin(&part).inode(source).await)?;
+        let (origin, _) = self.origin(&part).await?;
+        let found = none_if(Kind::NotFound, origin.inode(source).await)?;
         Ok(found.flatten().map(|inode| (source, inode)))
     }
 
-    /// Returns whether an inode or name with this revision is inherited and so has no row.
-    /// Inherited entries carry the revision that created the fork.
+    /// Returns whether an inode with this revision is inherited and so has no row.
     pub async fn is_shown(&self, ino: u64, revision: Revision) -> Result<bool> {
-        let part = self.part(ino).await?;
-        Ok(part.is_some_and(|part| part.since == revision))
+        self.is_row_shown(ino, &keys::inode(ino), revision).await
+    }
+
+    /// Works like [`is_shown`](Self::is_shown), for any key of the inode or directory `ino`. Inherited
+    /// entries carry the revision that began the epoch, and so do the rows that an update has written.
+    pub(crate) async fn is_row_shown(&self, ino: u64, key: &[u8], since: Revision) -> Result<bool> {
+        let Some(part) = self.part(ino).await? else {
+            return Ok(false);
+        };
+        if since == part.since {
+            return Ok(true);
+        }
+        if since != self.epoch(&part).await?.since {
+            return Ok(false);
+        }
+        let row = self.get(key).await?;
+        Ok(row.is_none_or(|row| row.revision != since))
     }
 }
 

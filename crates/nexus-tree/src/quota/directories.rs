@@ -7,10 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use nexus_api::Quota;
+use nexus_kernel::Result;
 use parking_lot::Mutex;
 use tokio::sync::{MutexGuard, RwLock};
 
-use super::Meter;
+use super::{Load, Meter, Reservation};
+use crate::tree::Tree;
 use crate::types::Ino;
 
 mod counting;
@@ -46,11 +49,36 @@ pub(crate) struct DirectoryQuotas {
     /// exclusively to freeze a subtree, and by a commit that moves a directory.
     pub gate: Arc<RwLock<()>>,
     turn: tokio::sync::Mutex<()>,
+    /// What each proposal has added below each directory, by the number of its fork and the directory.
+    /// This only refuses early what would not fit, because the merge is charged like any commit.
+    proposed: Mutex<BTreeMap<(u64, u64), Arc<Meter>>>,
+}
+
+impl Tree {
+    /// Forgets what the proposal with this fork has added to directories with a quota.
+    pub fn forget_proposed_load(&self, fork: u64) {
+        let mut proposed = self.quotas.directories.proposed.lock();
+        proposed.retain(|(of, _), _| *of != fork);
+    }
 }
 
 impl DirectoryQuotas {
     pub(crate) fn marks(&self) -> Arc<Marks> {
         Arc::clone(&self.marks.lock())
+    }
+
+    /// Adds to a proposal's load below a directory, if the directory's `meter` has room for the sum.
+    pub(crate) fn reserve_proposed(
+        &self,
+        place: (u64, u64),
+        meter: &Arc<Meter>,
+        load: Load,
+    ) -> Result<Reservation> {
+        let unlimited = || Arc::new(Meter::of_directory(Quota::default(), Load::default()));
+        let sum = Arc::clone(self.proposed.lock().entry(place).or_insert_with(unlimited));
+        let earlier = sum.state.lock().held;
+        drop(meter.reserve(earlier + load, load)?);
+        sum.reserve(load, Load::default())
     }
 
     fn change(&self, change: impl FnOnce(&mut Marks)) {

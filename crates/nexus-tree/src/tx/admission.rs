@@ -1,7 +1,8 @@
 //! Passes a commit's changes to the authorizer before the commit is sent, whichever operation made
 //! them.
 
-use nexus_kernel::Result;
+use nexus_api::proposal_paths;
+use nexus_kernel::{Error, Result};
 use nexus_service_api::{Effect, PendingChange};
 
 use super::Tx;
@@ -11,6 +12,9 @@ use crate::records::ChangeRecord;
 impl Tx<'_> {
     /// See [`nexus_service_api::Authorizer::admit`].
     pub(super) async fn admit(&self) -> Result<()> {
+        if self.tree().has_proposals() && self.tree().external().is_some() {
+            Box::pin(self.check_proposed_outside_stores()).await?;
+        }
         let authorizer = &self.tree().authorizer;
         let guarded: Vec<_> = self
             .changes
@@ -27,6 +31,27 @@ impl Tx<'_> {
             return Ok(());
         }
         authorizer.admit(&self.caller.context, &guarded).await
+    }
+
+    /// A proposal has only the names that were last listed in a store, so it cannot know what it would
+    /// replace there.
+    async fn check_proposed_outside_stores(&self) -> Result<()> {
+        for change in &self.changes {
+            if proposal_paths::contains(&change.path)
+                && let Some(part) = self.view.part(change.parent).await?
+                && self
+                    .tree()
+                    .external_of(part.source_of(change.parent))
+                    .is_some()
+            {
+                return Err(Error::unsupported(
+                    "changes in an attached store cannot be proposed; write the file elsewhere, or \
+                     ask a person to change it",
+                )
+                .with("path", &change.path));
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether a change is in an attached store. Other programs change such a store

@@ -8,7 +8,7 @@ use nexus_kernel::{Durability, Guard, Op, Result, Revision, Txn};
 use super::{Manifest, Slot, Tx};
 use crate::content::{Delta, manifest_rows};
 use crate::etag::Etag;
-use crate::forks::{WHITEOUT, is_forked};
+use crate::forks::is_forked;
 use crate::keys;
 use crate::log;
 use crate::records::{self, Ended, InodeRecord, LogRecord, place};
@@ -41,7 +41,13 @@ impl Tx<'_> {
             txn.ops.push(newest_format(self.tree().content.algorithm()));
         }
         let topology = Bytes::from_static(keys::TOPOLOGY);
-        if self.by_path || self.moves_directory {
+        // An update changes what a fork inherits, which has no rows to guard.
+        let reads_fork = self
+            .inodes
+            .keys()
+            .next_back()
+            .is_some_and(|it| is_forked(*it));
+        if self.by_path || self.moves_directory || reads_fork {
             txn.guards
                 .push(Guard::RevisionIs(topology.clone(), self.topology));
         }
@@ -116,7 +122,7 @@ impl Tx<'_> {
             }
             match &slot.now {
                 Some(record) => txn.ops.push(Op::Put(key, records::encode(record))),
-                None => txn.ops.push(removed(*ino, key)),
+                None => txn.ops.push(self.forked.removal(*ino, key)),
             }
             if slot.now.is_none() && was_directory(slot) {
                 txn.ops.push(Op::Delete(keys::directory_time(*ino)));
@@ -150,7 +156,7 @@ impl Tx<'_> {
             }
             match &slot.now {
                 Some(record) => txn.ops.push(Op::Put(key, records::encode(record))),
-                None => txn.ops.push(removed(*parent, key)),
+                None => txn.ops.push(self.forked.removal(*parent, key)),
             }
         }
         for dir in &self.timed {
@@ -269,20 +275,12 @@ impl Tx<'_> {
             operation: self.operation.as_ref().map(|(name, _)| (*name).to_owned()),
             about: about.unwrap_or_default(),
             partly: self.partly,
+            authors: std::mem::take(&mut self.authors),
             service_rows: std::mem::take(&mut self.service_rows),
             more_rows: 0,
             behind: self.moment.behind,
             set_back: self.moment.set_back,
         }
-    }
-}
-
-/// Returns the operation that removes a row. In a fork it writes a whiteout, so that the origin's
-/// entry does not reappear.
-fn removed(ino: u64, key: Bytes) -> Op {
-    match is_forked(ino) {
-        true => Op::Put(key, WHITEOUT),
-        false => Op::Delete(key),
     }
 }
 

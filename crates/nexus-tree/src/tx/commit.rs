@@ -16,6 +16,7 @@ use crate::cache::{Changing, MetaCache};
 use crate::callbacks::Removal;
 use crate::content::Pinned;
 use crate::directory_leases::Changed;
+use crate::forks::part_of;
 use crate::keys;
 use crate::quota::Reservation;
 use crate::records::{DentryRecord, InodeRecord, unreadable};
@@ -239,6 +240,7 @@ impl Tx<'_> {
             pinned: self.pinned,
             orphans: self.orphans,
             erased: self.erased.inodes,
+            updated: self.forked.updated.map_or_else(Vec::new, |it| it.numbers()),
             _removals: self.removals,
         }
     }
@@ -332,6 +334,8 @@ struct CommitEffects {
     /// Inodes that lose their last name and were open when the step was applied.
     orphans: Vec<u64>,
     erased: BTreeSet<u64>,
+    /// The parts of the fork that is updated.
+    updated: Vec<u64>,
     /// Guards that prevent removed inodes from being opened until the result arrives.
     _removals: Vec<Removal>,
 }
@@ -340,6 +344,7 @@ impl CommitEffects {
     /// Evicts the entries that are about to change from the cache.
     fn begin(&self, cache: &MetaCache) -> Changing {
         let mut changing = Changing::default();
+        cache.change_parts(&mut changing, &self.updated);
         for (parent, name) in changed(&self.dentries) {
             cache.change_dentry(&mut changing, *parent, name);
         }
@@ -370,6 +375,7 @@ impl CommitEffects {
             entries: entries.collect(),
             moves_directory: self.moves_directory || self.detaches,
             permissions,
+            parts: self.updated.clone(),
         }
     }
 
@@ -421,6 +427,15 @@ impl CommitEffects {
         for dir in &self.touched {
             tree.cache.changed_time(revision, *dir);
         }
+        tree.cache.changed_parts(revision, &self.updated);
+        // A name counts for the part that it leads into, so that placing a fork changes no origin.
+        let names = self.dentries.values().filter(|slot| slot.is_changed());
+        let named = names.flat_map(|slot| [slot.base.map(|(old, _)| old), slot.now]);
+        let inos = named
+            .flatten()
+            .map(|it| it.ino)
+            .chain(changed(&self.inodes).copied());
+        tree.cache.forks.note_changes(revision, inos.map(part_of));
         for ino in &self.orphans {
             let last = self.inodes.get(ino).and_then(|slot| slot.now.as_ref());
             if last.is_some_and(|it| it.departure(*ino).is_some()) {

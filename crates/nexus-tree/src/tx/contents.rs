@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_kernel::{Guard, Op, Result};
 
-use super::Tx;
+use super::{Manifest, Tx};
 use crate::content::{Placement, Stored};
 use crate::errors::{collected, holds_no_content};
 use crate::keys;
-use crate::records::{InodeRecord, place};
+use crate::records::{InodeRecord, ManifestPage, place};
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
@@ -66,5 +66,28 @@ impl Tx<'_> {
         }
         self.pin(&stored.pinned);
         Ok(())
+    }
+
+    /// Registers the manifest pages of a content that is being written.
+    pub async fn place_manifest(
+        &mut self,
+        etag: &Bytes,
+        first: &[u8],
+        pages: &[(u64, ManifestPage)],
+    ) -> Result<()> {
+        if !self.manifests.contains_key(etag) {
+            let manifest = match self.view.get(first).await? {
+                Some(_) => Manifest::Stored,
+                None => Manifest::New(pages.to_vec()),
+            };
+            self.manifests.insert(etag.clone(), manifest);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the commit adds a content's manifest. Otherwise the store already has one,
+    /// possibly with different chunk boundaries.
+    pub fn adds_manifest(&self, etag: &Bytes) -> bool {
+        matches!(self.manifests.get(etag), Some(Manifest::New(_)))
     }
 }

@@ -22,6 +22,12 @@ impl Tx<'_> {
         Ok(row)
     }
 
+    /// Makes a transaction that is never committed read a past state.
+    pub fn read_as_of(&mut self, revision: Revision) {
+        self.view = self.view.as_of(revision);
+        self.looked_up.get_mut().clear();
+    }
+
     /// Sets the error message for a transaction that exceeds the size of one commit.
     pub fn explain_too_large(&mut self, message: &'static str) {
         self.too_large = message;

@@ -2,15 +2,18 @@
 //! rows that their first change requires.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Guard, KeyRange, Op, Result, Revision, Txn};
 
 use super::{Slot, Tx};
 use crate::cache::CachedDentry;
-use crate::forks::{WHITEOUT, is_forked, part_of};
+use crate::forks::{Part, WHITEOUT, is_forked, part_of};
 use crate::keys;
 use crate::records::{self, DentryRecord, InodeRecord};
+
+mod updating;
 
 #[derive(Default)]
 pub(super) struct Forked {
@@ -23,6 +26,21 @@ pub(super) struct Forked {
     /// Files that may outlive their fork's base revision, and so get their own rows for everything
     /// that they inherit.
     leaving: BTreeSet<u64>,
+    /// The fork that this transaction updates.
+    pub updated: Option<Arc<Part>>,
+    /// The rows that the update deletes, so that their keys are inherited again.
+    deleted: BTreeSet<Bytes>,
+}
+
+impl Forked {
+    /// Returns the operation that removes a row. In a fork it writes a whiteout, so that the origin's
+    /// entry does not reappear.
+    pub(super) fn removal(&self, ino: u64, key: Bytes) -> Op {
+        match is_forked(ino) && !self.deleted.contains(&key) {
+            true => Op::Put(key, WHITEOUT),
+            false => Op::Delete(key),
+        }
+    }
 }
 
 #[nexus_macros::declare_send]
@@ -72,7 +90,7 @@ impl Tx<'_> {
         since: Option<Revision>,
     ) -> Result<Option<Revision>> {
         if let Some(since) = since {
-            let shown = self.view.is_shown(ino, since).await?;
+            let shown = self.view.is_row_shown(ino, key, since).await?;
             return Ok(Some(since).filter(|_| !shown));
         }
         // A row that is not a whiteout was written concurrently. Returning `None` makes the absence

@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use nexus_api::proposal_paths;
 use nexus_kernel::{Durability, Error, Result};
 
 use super::Tx;
@@ -92,6 +93,14 @@ impl Tx<'_> {
             }
             intents.push(intent);
         }
+        // A proposed change has not happened yet.
+        if self
+            .changes
+            .iter()
+            .all(|it| proposal_paths::contains(&it.path))
+        {
+            intents.clear();
+        }
         Ok(intents)
     }
 
@@ -107,7 +116,8 @@ impl Tx<'_> {
             _ => return None,
         };
         let mut intent = self.caller.intent(action, &change.path, change.size);
-        intent.call.old_path.clone_from(&change.old_path);
+        let old_path = change.old_path.as_deref().map(proposal_paths::ordinary);
+        intent.call.old_path = old_path.map(str::to_owned);
         intent.is_of_a_tree = kind.is_of_a_tree();
         Some(intent)
     }

@@ -14,6 +14,11 @@ impl Tx<'_> {
         self.partly = true;
     }
 
+    /// Names the principals other than the caller whose work the operation contains.
+    pub fn credit(&mut self, authors: Vec<String>) {
+        self.authors = authors;
+    }
+
     pub fn has_no_changes(&self) -> bool {
         self.changes.is_empty()
     }

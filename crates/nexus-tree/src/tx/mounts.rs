@@ -63,7 +63,8 @@ impl Tx<'_> {
             .map(|old| old.ino)
             .filter(|ino| !stays(*ino))
             .collect();
-        if removed.is_empty() {
+        // An update deletes the rows of names that the fork inherits from then on.
+        if removed.is_empty() || self.forked.updated.is_some() {
             return Ok(false);
         }
         let mounts = self.view.mounts_in(&removed).await?;

@@ -8,10 +8,13 @@ use nexus_kernel::Result;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 
 use super::{Slot, Tx};
+use crate::forks::part_of;
 use crate::log::ChangeKind;
 use crate::quota::{Load, Marks, Reservation, StorageHold};
 use crate::records::{ChangeRecord, InodeRecord, place};
 use crate::types::Ino;
+
+mod proposed;
 
 /// About what one change adds to the log, the history and the names, apart from contents.
 const CHANGE_BYTES: usize = 256;
@@ -130,10 +133,11 @@ impl Tx<'_> {
             let marks = quotas.marks();
             if marks.depend_on_place() && !self.moved_directories().is_empty() {
                 drop(gate);
+                Box::pin(self.note_removal_from_proposal()).await?;
                 return Box::pin(self.reserve_for_move(reserved)).await;
             }
             if !marks.is_empty() {
-                let mut charges = Charges::new(self, marks);
+                let mut charges = Charges::new(self, Arc::clone(&marks));
                 Box::pin(charges.add_inodes()).await?;
                 if charges.touch_frozen() {
                     drop(gate);
@@ -141,6 +145,8 @@ impl Tx<'_> {
                     continue;
                 }
                 reserved.directories = charges.reserve(reserved.is_always_allowed)?;
+                let proposed = Box::pin(self.reserve_at_origin(&marks)).await?;
+                reserved.directories.extend(proposed);
             }
             reserved.shared_gate = Some(gate);
             return Ok(true);
@@ -200,6 +206,15 @@ impl Tx<'_> {
 
     /// Returns the directory that has an inode's primary name, if that name exists.
     async fn directory_of(&self, when: When, ino: u64) -> Result<Option<u64>> {
+        // The view does not show the directories that an update brings.
+        if let Some(fork) = &self.forked.updated
+            && fork.is_with(part_of(ino))
+        {
+            return Ok(match ino == fork.root() {
+                true => self.view.directory_above(ino).await?,
+                false => Some(fork.root()),
+            });
+        }
         let name_of = |record: &InodeRecord| (record.parent, record.name.clone());
         let name = match self.inodes.get(&ino) {
             Some(slot) => when.of(slot).map(name_of),

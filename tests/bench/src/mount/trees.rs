@@ -81,7 +81,7 @@ pub(super) fn repository(folder: &Path, files: usize) -> Result<PathBuf> {
 }
 
 /// git with nobody's settings.
-fn git_in(folder: &Path, arguments: &[&str]) -> Command {
+pub(crate) fn git_in(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("git");
     command.current_dir(folder).args(arguments);
     command.env("GIT_CONFIG_GLOBAL", "/dev/null");

@@ -11,8 +11,8 @@ use futures::future::BoxFuture;
 use nexus_api::{
     AddHook, ApproveAutomation, AutomationKind, Consistency, CreateKey, CreateWebhook,
     DisableWorkflow, EnableWorkflow, Hook, ListHooks, ListWebhooks, ListWorkflows, NewKey,
-    Operation, RemoveHook, RemoveWebhook, Rights, RotateWebhookSecret, SiteApproval, Subscription,
-    Workflow,
+    Operation, PrincipalKind, RemoveHook, RemoveWebhook, Rights, RotateWebhookSecret, SiteApproval,
+    Subscription, Workflow,
 };
 use nexus_automation::{ApprovalRequest, OwnSite, Post, approving_command};
 use nexus_dispatch::requests::{CheckTrigger, TriggerWorkflow};
@@ -117,8 +117,19 @@ async fn check_own_administrator(call: &Call) -> Result<()> {
     }
 }
 
+/// A definition may come from any site, so an agent cannot be shown not to be its author.
+fn may_approve(call: &Call) -> bool {
+    call.context().principal.kind != PrincipalKind::Agent
+}
+
 async fn approve(call: Call, request: ApproveAutomation) -> Result<SiteApproval> {
     check_own_administrator(&call).await?;
+    if !may_approve(&call) {
+        return Err(Error::denied(
+            "an agent cannot approve a hook, webhook or workflow, which may be its own work; ask a \
+             person who administers this site",
+        ));
+    }
     if call.zone()?.is_root() {
         return Err(Error::not_found(
             "nothing in the root zone needs approval; name the shared zone with --zone",
@@ -166,13 +177,18 @@ fn name_in(request: &AnyRequest) -> Option<String> {
     name.cloned()
 }
 
-/// Removes the user name and password from a request's URL, so that they stay at this site.
-fn withhold_login(request: &mut AnyRequest) {
-    if let Some(url) = request.get_mut::<AddHook>().and_then(|it| it.url.as_mut()) {
-        *url = nexus_automation::without_login(url);
-    } else if let Some(webhook) = request.get_mut::<CreateWebhook>() {
-        webhook.url = nexus_automation::without_login(&webhook.url);
+/// Removes the user name and password from a request's URL, so that they stay at this site. Returns
+/// whether it had any.
+fn withhold_login(request: &mut AnyRequest) -> bool {
+    let remove = |url: &mut String| {
+        let public = nexus_automation::without_login(url);
+        std::mem::replace(url, public) != *url
+    };
+    if let Some(hook) = request.get_mut::<AddHook>() {
+        return hook.url.as_mut().is_some_and(remove);
     }
+    let webhook = request.get_mut::<CreateWebhook>();
+    webhook.is_some_and(|it| remove(&mut it.url))
 }
 
 fn path_in(answer: &mut AnyAnswer) -> Option<String> {
@@ -208,7 +224,7 @@ impl Arrival {
         Box::pin(async move { site?.pass_to_leader(who, request).await })
     }
 
-    async fn add(self, request: AnyRequest) -> Result<AnyAnswer> {
+    async fn add(self, mut request: AnyRequest) -> Result<AnyAnswer> {
         let (kind, _) = subject_of(&request);
         let travels = kind == AutomationKind::Hook && self.zone.mode() == Consistency::Eventual;
         // The site of a forwarded caller does its own part, unless the caller came through a mount.
@@ -217,7 +233,15 @@ impl Arrival {
             return self.serve(request).await;
         }
         if is_own_administrator(&self.call).await? {
-            return run_to_completion(self.add_approved(request)).await;
+            if may_approve(&self.call) {
+                return run_to_completion(self.add_approved(request)).await;
+            }
+            if withhold_login(&mut request) {
+                return Err(Error::denied(
+                    "a login in a URL is stored with the approval, which an agent cannot give; \
+                     omit the login, or ask a person who administers this site",
+                ));
+            }
         }
         let (zone, name) = (self.zone.app.zone_id.clone(), name_in(&request));
         let mut answer = self.serve(request).await?;

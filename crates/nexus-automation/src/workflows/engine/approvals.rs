@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use nexus_fs::Fingerprints;
 use nexus_kernel::Result;
 
 use super::Engine;
@@ -10,13 +11,20 @@ use crate::context::{encode, later};
 use crate::workflows::run::{APPROVALS, ApprovalRequest, Decision, Question, entry};
 
 impl Engine {
-    pub(super) fn await_approval(&mut self, id: u64, question: Question, timeout: Duration) {
+    pub(super) fn await_approval(
+        &mut self,
+        id: u64,
+        question: Question,
+        files: Fingerprints,
+        timeout: Duration,
+    ) {
         let run = self.open.get_mut(&id).expect("a running execution is open");
         let (random, requested) = (hex::encode(self.context.random::<4>()), self.context.now());
         let expires = later(requested, timeout);
         run.approval = Some(Box::new(ApprovalRequest {
             id: format!("{id}-{random}"),
             question,
+            files,
             requested,
             expires,
             decision: None,

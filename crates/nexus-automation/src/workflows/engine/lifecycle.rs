@@ -308,8 +308,8 @@ impl Engine {
                 }
                 self.end(id, RunState::Failed, Some(reason));
             }
-            Outcome::Asks(question, timeout) => {
-                self.await_approval(id, question, timeout);
+            Outcome::Asks(question, files, timeout) => {
+                self.await_approval(id, question, files, timeout);
                 return Ok(());
             }
             Outcome::Broken(error) => return Err(error),

@@ -3,17 +3,21 @@
 //! An execution has no stored position. Each time that it resumes, it starts at its first step, and
 //! takes the results of finished steps from their records.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 use nexus_api::StepState;
+use nexus_fs::Fingerprints;
 use nexus_kernel::{Error, Result};
 use serde_json::{Value, json};
 use tracing::Instrument;
 
+use super::subject::Subject;
 use super::{Entry, Mask, Outcome, RUN_BYTES_MAX, Runner};
 use crate::context::encode;
+use crate::workflows::approved::Approved;
 use crate::workflows::catalog::Enabled;
-use crate::workflows::run::{Question, Run, finished_steps, steps_of};
+use crate::workflows::run::{Finished, Question, Run, finished_steps, steps_of};
 use crate::workflows::step::{Action, Approval, ForEach, Step};
 use crate::workflows::template::Scope;
 
@@ -21,6 +25,12 @@ const MESSAGE_BYTES_MAX: usize = 4 << 10;
 
 /// The outcome with which the execution stops, or `None` if it continues.
 type Stop = Option<Outcome>;
+
+/// The state of an approval that has neither been rejected nor timed out.
+enum Answer {
+    Awaited(Outcome),
+    Approved(Value),
+}
 
 pub(super) struct Execution<'a> {
     runner: &'a Runner,
@@ -34,6 +44,8 @@ pub(super) struct Execution<'a> {
     /// The hash of the current item of a `for_each`, and that of each step from an earlier attempt.
     item: Option<String>,
     earlier_items: HashMap<String, String>,
+    /// The contents that approvals cover, where the finished steps have left them.
+    approved: Arc<Fingerprints>,
     /// The bytes that are left for further outputs.
     room: usize,
 }
@@ -56,20 +68,28 @@ impl<'a> Execution<'a> {
             finished: HashMap::new(),
             item: None,
             earlier_items: HashMap::new(),
+            approved: Arc::default(),
             room: RUN_BYTES_MAX,
         };
         for (name, step) in finished_steps(&runner.context.zone.journal(), id).await? {
             execution
                 .earlier_items
-                .extend(step.item.map(|item| (name.clone(), item)));
-            execution.remember(name, step.output);
+                .extend(step.item.clone().map(|item| (name.clone(), item)));
+            execution.remember(name, step);
         }
         Ok(execution)
     }
 
-    fn remember(&mut self, name: String, output: Value) {
-        self.room = self.room.saturating_sub(encode(&output).len());
-        self.finished.insert(name, output);
+    fn remember(&mut self, name: String, step: Finished) {
+        self.room = self.room.saturating_sub(encode(&step.output).len());
+        self.finished.insert(name, step.output);
+        for (path, fingerprint) in step.approved {
+            let approved = Arc::make_mut(&mut self.approved);
+            match fingerprint {
+                Some(fingerprint) => approved.insert(path, fingerprint),
+                None => approved.remove(&path),
+            };
+        }
     }
 
     pub(super) async fn perform(mut self) -> Result<Outcome> {
@@ -109,19 +129,17 @@ impl<'a> Execution<'a> {
     }
 
     async fn single(&mut self, step: &Step, name: &str) -> Result<Stop> {
+        let entry = self.entry(name);
         let attempt = match (step.applies(&self.scope), &step.action) {
-            (Ok(true), Action::Approval(approval)) => match self.question(approval, name) {
-                Ok(question) => match &self.run.approval {
-                    // The workflow may have been enabled again with another question.
-                    Some(asked) if asked.question == question => {
-                        asked.result().map(|output| (StepState::Done, output))
-                    }
-                    _ => return Ok(Some(Outcome::Asks(question, step.timeout))),
-                },
-                Err(error) => Err(error),
-            },
+            (Ok(true), Action::Approval(approval)) => {
+                match Box::pin(self.ask(step, approval, name, &entry)).await {
+                    Ok(Answer::Awaited(outcome)) => return Ok(Some(outcome)),
+                    Ok(Answer::Approved(output)) => Ok((StepState::Done, output)),
+                    Err(error) => Err(error),
+                }
+            }
             (Ok(true), _) => {
-                let (entry, span) = (self.entry(name), tracing::info_span!("step", name));
+                let span = tracing::info_span!("step", name);
                 let attempt = self
                     .runner
                     .attempt(self.id, self.enabled, step, &self.scope, &entry);
@@ -129,10 +147,51 @@ impl<'a> Execution<'a> {
             }
             (applies, _) => applies.map(|_| (StepState::Skipped, json!({}))),
         };
-        self.conclude(step, name, attempt).await
+        self.conclude(step, name, &entry, attempt).await
     }
 
-    fn question(&self, approval: &Approval, name: &str) -> Result<Question> {
+    async fn ask(
+        &self,
+        step: &Step,
+        approval: &Approval,
+        name: &str,
+        entry: &Entry<'_>,
+    ) -> Result<Answer> {
+        let workflow = &self.enabled.definition;
+        let subject = Subject::of(step, workflow, &self.scope, self.finished.values())?;
+        let question = self.question(approval, name, subject.used.clone())?;
+        // The workflow may have been enabled again with another question.
+        if let Some(asked) = self
+            .run
+            .approval
+            .as_ref()
+            .filter(|it| it.question == question)
+        {
+            let output = asked.result()?;
+            let files = asked.files.clone().into_iter();
+            *entry.approved.changes.lock() = files.map(|(path, it)| (path, Some(it))).collect();
+            return Ok(Answer::Approved(output));
+        }
+        let context = &*self.runner.context;
+        let owner = context
+            .files_of(&self.enabled.how.owner)?
+            .distrusting_links();
+        let files = subject
+            .fingerprints((context, &owner), &question, &self.approved, self.mask)
+            .await?;
+        Ok(Answer::Awaited(Outcome::Asks(
+            question,
+            files,
+            step.timeout,
+        )))
+    }
+
+    fn question(
+        &self,
+        approval: &Approval,
+        name: &str,
+        paths: BTreeSet<String>,
+    ) -> Result<Question> {
         let message = self.mask.text(&approval.message.text(&self.scope)?);
         if message.len() > MESSAGE_BYTES_MAX {
             return Err(Error::limit(
@@ -148,6 +207,7 @@ impl<'a> Execution<'a> {
             item: self.item.clone(),
             message,
             approvers,
+            paths,
         })
     }
 
@@ -157,7 +217,8 @@ impl<'a> Execution<'a> {
             .and_then(|applies| applies.then(|| each.items(&self.scope)).transpose());
         let Ok(Some(items)) = items else {
             let attempt = items.map(|_| (StepState::Skipped, json!({})));
-            return self.conclude(step, &step.name, attempt).await;
+            let entry = self.entry(&step.name);
+            return self.conclude(step, &step.name, &entry, attempt).await;
         };
         let done = Ok((StepState::Done, json!({ "count": items.len() })));
         for (index, item) in items.into_iter().enumerate() {
@@ -172,7 +233,8 @@ impl<'a> Execution<'a> {
                 return self.stop_or_continue(step, &step.name, outcome).await;
             }
         }
-        self.conclude(step, &step.name, done).await
+        let entry = self.entry(&step.name);
+        self.conclude(step, &step.name, &entry, done).await
     }
 
     async fn item(&mut self, step: &Step, index: usize) -> Result<Stop> {
@@ -207,11 +269,12 @@ impl<'a> Execution<'a> {
         &mut self,
         step: &Step,
         name: &str,
+        entry: &Entry<'_>,
         attempt: Result<(StepState, Value)>,
     ) -> Result<Stop> {
-        match self.runner.note(&self.entry(name), attempt).await? {
-            Ok(output) => {
-                self.remember(name.to_owned(), output);
+        match self.runner.note(entry, attempt).await? {
+            Ok(finished) => {
+                self.remember(name.to_owned(), finished);
                 Ok(None)
             }
             Err(error) => {
@@ -236,8 +299,8 @@ impl<'a> Execution<'a> {
                 ..
             } if step.continue_on_error => {
                 let failed = Ok((StepState::Failed, json!({ "error": error })));
-                let output = self.runner.note(&self.entry(name), failed).await??;
-                self.remember(name.to_owned(), output);
+                let finished = self.runner.note(&self.entry(name), failed).await??;
+                self.remember(name.to_owned(), finished);
                 Ok(None)
             }
             outcome => Ok(Some(outcome)),
@@ -251,6 +314,10 @@ impl<'a> Execution<'a> {
             name,
             key: blake3::hash(key.as_bytes()).to_hex()[..32].to_owned(),
             mask: self.mask,
+            approved: Approved {
+                files: Arc::clone(&self.approved),
+                ..Approved::default()
+            },
             item: self.item.clone(),
             place: self.finished.len(),
             room: self.room,

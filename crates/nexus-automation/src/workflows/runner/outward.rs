@@ -12,6 +12,7 @@ use crate::relay::SentStep;
 use crate::sites::{Job, Performed, unapproved_workflow};
 use crate::workflows::Workflows;
 use crate::workflows::actions::{Attempt, model};
+use crate::workflows::approved::Approved;
 use crate::workflows::catalog::{Enabled, EnabledRecord};
 use crate::workflows::definition::Definition;
 use crate::workflows::step::{Action, Step, with_inner};
@@ -114,6 +115,7 @@ impl OutwardSteps {
             mask: &mask,
             place: 0,
             item: None,
+            approved: Approved::default(),
             room: RUN_BYTES_MAX,
         };
         // These steps use no files, and must not get those of the root zone.

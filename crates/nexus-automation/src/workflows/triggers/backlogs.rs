@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::reader::Reader;
 use super::walks::Walk;
-use super::{Triggers, is_concerned};
+use super::{Triggers, awaits, is_concerned};
 use crate::context::{encode, read_entry};
 use crate::position::Position;
 use crate::workflows::catalog::Enabled;
@@ -124,6 +124,9 @@ impl Triggers {
                         runs.extend(self.of_logged(&enabled, logged).await?);
                     }
                 }
+            } else if let Some(record) = item.record().filter(|it| awaits(&enabled, it)) {
+                backlog.time = record.time.0;
+                runs.extend(self.of_review(&enabled, record).await?);
             }
             let continues = has_more_files || item.position() < backlog.last.into();
             match has_more_files {

@@ -65,7 +65,7 @@ impl Item {
         })
     }
 
-    fn record(&self) -> Option<&Record> {
+    pub(super) fn record(&self) -> Option<&Record> {
         self.batch.records().get(self.record_at)
     }
 
@@ -111,7 +111,7 @@ impl Reader {
             ..FeedQuery::default()
         };
         let system = context.system();
-        let (mut feed, _) = open_feed(&system, query).await?;
+        let mut feed = open_feed(&system, query).await?.0.with_reviews();
         let start = feed.position();
         let (sender, batches) = mpsc::channel(2);
         let task = tokio::spawn(async move {

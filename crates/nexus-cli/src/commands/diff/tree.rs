@@ -7,7 +7,7 @@ use nexus_client::{
 };
 use serde_json::Value;
 
-use super::{Diff, Side, Sides, compare, show_text, stat_line};
+use super::{Diff, Side, Sides, changed_lines, compare, stat_line};
 use crate::app::App;
 use crate::format::{count, printable};
 use crate::json;
@@ -98,8 +98,9 @@ async fn show_change(
     };
     if let Some(text) = &text {
         totals.files += 1;
-        totals.added += text.added;
-        totals.removed += text.removed;
+        let (added, removed) = changed_lines(text).unwrap_or_default();
+        totals.added += added;
+        totals.removed += removed;
     }
     if app.out.is_json() {
         return app
@@ -113,7 +114,7 @@ async fn show_change(
             if change.kind == TreeChangeKind::Renamed || change.attributes || change.metadata {
                 app.out.line(&line(change, style))?;
             }
-            show_text(app, &text, ask.mode())
+            ask.show_text(app, &change.path, &text)
         }
         None if ask.stat => Ok(()),
         None if ask.name_status => app.out.line(&name_status(change)),
@@ -212,6 +213,9 @@ fn change_json(change: &TreeChange, text: Option<&FileDiff>) -> Value {
     if let Some(text) = text {
         value["added"] = text.added.into();
         value["removed"] = text.removed.into();
+        if let Some(readable) = &text.readable {
+            value["readable"] = json::of(readable);
+        }
         if !text.text.is_empty() {
             value["diff"] = text.text.as_str().into();
         }

@@ -130,7 +130,9 @@ fn pick(file: &FileDiff, hunks: &[String], style: Style, has_quit: &mut bool) ->
     let (mut chosen, mut rest) = (Vec::new(), has_quit.then_some(false));
     for (index, hunk) in hunks.iter().enumerate() {
         if rest.is_none() {
-            let header = if index == 0 {
+            let header = if file.hunks.is_none() && file.readable.is_some() {
+                super::reviewing::for_people(file)
+            } else if index == 0 {
                 file.header()
             } else {
                 String::new()

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::app::App;
 use crate::format::{count, printable};
+use crate::readable_diff;
 use crate::style::{Paint, Style};
 
 /// The maximum number of `+` and `-` signs in a line of `--stat`.
@@ -25,6 +26,9 @@ pub(super) struct Review {
     /// Also show ignored files, git's own files and files outside the project; --json implies this
     #[arg(long)]
     all: bool,
+    /// Compare documents and notebooks as on a terminal, although the output is then no patch
+    #[arg(long)]
+    readable: bool,
     /// Do not send the output to $PAGER
     #[arg(long)]
     no_pager: bool,
@@ -35,7 +39,7 @@ impl Review {
         DiffOptions {
             paths: self.changed.iter().cloned().map(AnyPath).collect(),
             all: self.all || app.out.is_json(),
-            binary: !(self.stat || app.out.is_json() || app.out.is_live()),
+            binary: !(self.stat || self.readable || app.out.is_json() || app.out.is_live()),
         }
     }
 
@@ -43,22 +47,26 @@ impl Review {
     pub(super) fn show(&self, app: &mut App, review: &nexus_run::Review) -> Result<()> {
         if app.out.is_json() {
             return review.files.iter().try_for_each(|file| {
-                let FileDiff { path, old_mode, new_mode, hunks, lines, .. } = file;
-                let hunks = hunks.as_ref().filter(|_| !self.stat);
-                app.out.line(&json!({"path": path, "old_mode": old_mode, "new_mode": new_mode, "hunks": hunks, "lines": lines}).to_string())
+                let hunks = file.hunks.as_ref().filter(|_| !self.stat);
+                let mut value = json!({"path": file.path, "old_mode": file.old_mode, "new_mode": file.new_mode, "hunks": hunks, "lines": file.lines});
+                if let Some(readable) = &file.readable {
+                    let hunks = (!self.stat).then_some(&readable.hunks);
+                    value["readable"] = json!({"hunks": hunks, "lines": readable.lines, "notes": readable.notes});
+                }
+                app.out.line(&value.to_string())
             });
         }
         let style = app.out.style();
-        let mut text = match (self.stat, app.out.is_live() || style.color) {
+        let mut text = match (self.stat, self.readable || app.out.is_live() || style.color) {
             (true, _) => stat(&review.files, style),
             (false, true) => review
                 .files
                 .iter()
-                .map(FileDiff::patch)
+                .map(for_people)
                 .filter(|it| !it.is_empty())
                 .map(|it| style.diff(&it) + "\n")
                 .collect(),
-            (false, false) => review.files.iter().map(FileDiff::patch).collect(),
+            (false, false) => review.files.iter().map(for_programs).collect(),
         };
         let commits = review
             .commits
@@ -82,6 +90,28 @@ impl Review {
     }
 }
 
+pub(super) fn for_people(file: &FileDiff) -> String {
+    match &file.readable {
+        Some(it) => file.header() + &readable_diff::notes(&it.notes) + &it.hunks,
+        None => file.patch(),
+    }
+}
+
+/// Returns the patch. If that has no lines to read, the comparison of the text comes first, as comments.
+fn for_programs(file: &FileDiff) -> String {
+    match file.readable.as_ref().filter(|_| file.hunks.is_none()) {
+        Some(it) => {
+            let comments = readable_diff::comments(&it.notes, &it.hunks);
+            format!("# {}\n{comments}{}", printable(&file.path), file.patch())
+        }
+        None => file.patch(),
+    }
+}
+
+fn lines_of(file: &FileDiff) -> Option<(usize, usize)> {
+    file.shown().map(|(_, lines)| lines).or(file.lines)
+}
+
 pub(super) fn not_shown(group: &Omitted) -> String {
     format!(
         "not shown: {} ({}, {})",
@@ -95,7 +125,7 @@ fn stat(files: &[FileDiff], style: Style) -> String {
     if files.is_empty() {
         return String::new();
     }
-    let counts = || files.iter().filter_map(|file| file.lines);
+    let counts = || files.iter().filter_map(lines_of);
     let width = files
         .iter()
         .map(|file| file.path.chars().count())
@@ -108,7 +138,7 @@ fn stat(files: &[FileDiff], style: Style) -> String {
     let bar = |paint, sign: &str, lines: usize| {
         style.paint(paint, &sign.repeat((lines * BAR_WIDTH).div_ceil(most)))
     };
-    let line = |file: &FileDiff| match file.lines {
+    let line = |file: &FileDiff| match lines_of(file) {
         Some((added, removed)) => {
             let bars = bar(Paint::Added, "+", added) + &bar(Paint::Removed, "-", removed);
             format!(" {:width$} | {:>6} {bars}\n", file.path, added + removed)

@@ -2,12 +2,13 @@
 
 use std::collections::HashSet;
 
-use nexus_api::{UNDO_JOB_SESSION, UndoRemainder};
+use nexus_api::{UNDO_JOB_SESSION, UndoDiff, UndoRemainder};
 use nexus_client::{Result, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoReport};
 
 use super::job::Outcome;
 use crate::advice;
 use crate::app::App;
+use crate::commands::diff::show_readably;
 use crate::exit::Exit;
 use crate::format::{count, printable, shell_word};
 use crate::report::{Verbosity, verbosity};
@@ -35,11 +36,32 @@ pub(crate) fn outcome(app: &mut App, outcome: Outcome, asked: &Asked<'_>) -> Res
     if leaves_work(report) && !asked.dry_run && !asked.accepts_part {
         app.exit = Exit::Conflict;
     }
+    if !app.out.is_json() {
+        diffs(app, report)?;
+    }
     app.out.show_value(report, |style| match verbosity() {
         Verbosity::Quiet if !asked.dry_run => left_lines(report, style).join("\n"),
         _ => text(&outcome, asked, style),
     })?;
     outcome.failure.map_or(Ok(()), Err)
+}
+
+fn diffs(app: &mut App, report: &UndoReport) -> Result<()> {
+    for UndoDiff {
+        path,
+        diff,
+        omitted,
+    } in &report.diffs
+    {
+        if let Some(diff) = diff {
+            show_readably(app, path, diff)?;
+        }
+        if let Some(why) = omitted {
+            let line = printable(&format!("{path}: no diff is shown: {why}"));
+            app.out.line(&line)?;
+        }
+    }
+    Ok(())
 }
 
 fn leaves_work(report: &UndoReport) -> bool {

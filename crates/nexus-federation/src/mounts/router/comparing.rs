@@ -57,8 +57,10 @@ impl Router {
             self.stat_side(who, &files[1]).await?,
         ];
         let load = |side: usize| self.read_side(who, &files[side], stats[side].as_ref());
-        let diff = nexus_fs::FileDiff::between(sides, stats.clone(), request.mode, load);
-        Ok(diff.await?.into())
+        let comparer = self.space.site().state.zone.comparer();
+        comparer
+            .files(sides, stats.clone(), request.mode, load)
+            .await
     }
 
     async fn stat_side(&self, who: &Context, file: &OpenFile) -> Result<Option<Stat>> {

@@ -4,6 +4,7 @@ use nexus_api::path::{below, is_within, join, relative};
 use nexus_api::*;
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{Body, Content, OpenFile, ReadOptions, WriteFile};
+use nexus_fs::Fingerprint;
 use nexus_fs::outages::incomplete;
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
@@ -35,6 +36,13 @@ fn lost_types(entries: &[DirEntry]) -> Option<String> {
         .iter()
         .filter_map(|it| Some((it.path.as_str(), it.stat.as_ref()?)));
     SpecialFile::warning_between_zones(copied)
+}
+
+fn fingerprint(path: &str, top: &Stat, entries: &[DirEntry]) -> Fingerprint {
+    let inside = entries
+        .iter()
+        .filter_map(|it| Some((below(&it.path, path)?, it.stat.as_ref()?)));
+    Fingerprint::of_listing(&Vec::from_iter(inside.chain([("", top)])))
 }
 
 #[compile_once]
@@ -70,7 +78,7 @@ impl Router {
         let paths = [copy.from.as_str(), copy.to.as_str()];
         let intents = Vec::from_iter(self.before_transfer(who, "copy", paths).await?);
         if source.is_dir() {
-            let changed = self.copy_tree(who, &copy, source.mode).await?;
+            let changed = self.copy_tree(who, &copy, &source).await?;
             self.after_transfers(who, intents);
             return Ok(changed);
         }
@@ -85,7 +93,9 @@ impl Router {
         };
         let warning = self.new_readers(who, &copy.from, &copy.to).await;
         let lost = SpecialFile::warning_between_zones([(copy.from.as_str(), &source)]);
-        let mut changed = self.copy_file(caller, copy.from, copy.to, options).await?;
+        let mut changed = self
+            .copy_file(caller, (copy.from, copy.if_match), copy.to, options)
+            .await?;
         self.after_transfers(who, intents);
         changed.warnings.extend(warning.into_iter().chain(lost));
         Ok(changed)
@@ -154,15 +164,18 @@ impl Router {
     async fn copy_file(
         &self,
         caller: &Caller,
-        from: String,
+        (from, if_match): (String, Option<String>),
         path: String,
         mut options: WriteOptions,
     ) -> Result<Changed> {
         let open = OpenFile {
-            path: from,
+            path: from.clone(),
             options: ReadOptions::default(),
         };
         let content = self.call(&caller.context, open).await?;
+        if if_match.is_some() && if_match != content.stat.etag {
+            return Err(Fingerprint::changed(&from));
+        }
         options.mode = Some(content.stat.mode);
         self.write_content(caller, path, content, options).await
     }
@@ -232,7 +245,7 @@ impl Router {
         Ok(())
     }
 
-    async fn copy_tree(&self, who: &Context, copy: &Copy, mode: u32) -> Result<Changed> {
+    async fn copy_tree(&self, who: &Context, copy: &Copy, source: &Stat) -> Result<Changed> {
         self.check_reads_all(who, &copy.from).await?;
         if is_within(&copy.to, copy.from.trim_end_matches('/')) {
             return Err(
@@ -251,9 +264,12 @@ impl Router {
             let message = "the tree is too large to copy between zones at once; copy it in parts";
             return Err(Error::limit(message).with("entries_max", ENTRIES_MAX));
         };
+        if let Some(expected) = &copy.if_match {
+            fingerprint(&from, source, &entries).check_is(expected, &copy.from)?;
+        }
         let top = ask!(MakeDirectory {
             path: copy.to.clone(),
-            mode: Some(mode),
+            mode: Some(source.mode),
             ..copy.{parents, durability}
         });
         let mut changed = self.call(who, top).await?;
@@ -277,7 +293,9 @@ impl Router {
                     .warnings
                     .extend(self.lost_restriction(who, &entry.path, &path).await);
             }
-            let copied = self.copy_entry(who, entry, path, durability).await;
+            let copied = self
+                .copy_entry(who, entry, path, durability, copy.if_match.is_some())
+                .await;
             let incomplete =
                 |error: Error| error.with("incomplete_copy", &copy.to).outcome_unknown();
             changed.revision = copied.map_err(incomplete)?.revision;
@@ -338,13 +356,17 @@ impl Router {
         }
     }
 
+    /// With `is_pinned`, a file must still have the content that was listed.
     async fn copy_entry(
         &self,
         who: &Context,
         entry: DirEntry,
         path: String,
         durability: Durability,
+        is_pinned: bool,
     ) -> Result<Changed> {
+        let pinned = entry.stat.as_ref().filter(|_| is_pinned);
+        let etag = pinned.and_then(|stat| stat.etag.clone());
         let (mode, target) = entry.stat.map(|stat| (stat.mode, stat.target)).unzip();
         match entry.kind {
             FileKind::Directory => {
@@ -376,7 +398,7 @@ impl Router {
                     durability,
                     ..WriteOptions::default()
                 };
-                self.copy_file(&Caller::new(who.clone()), entry.path, path, options)
+                self.copy_file(&Caller::new(who.clone()), (entry.path, etag), path, options)
                     .await
             }
         }

@@ -1,8 +1,8 @@
 //! Routes forks and merges, and lists the forks and workspaces of all mounted zones.
 
 use nexus_api::{
-    At, Changed, ForkPage, ListForks, ListWorkspaces, MakeFork, Merge, MergeReport, WorkspacePage,
-    ZONE_MOUNT,
+    At, Changed, ForkPage, ForkUpdate, ListForks, ListWorkspaces, MakeFork, Merge, MergeReport,
+    MergeReview, ReviewMerge, UpdateFork, WorkspacePage, ZONE_MOUNT,
 };
 use nexus_dispatch::{AnyRequest, Caller, Request};
 use nexus_kernel::{Kind, Result};
@@ -23,12 +23,46 @@ impl Router {
             made => return made,
         };
         let (site, who) = (self.space.site().clone(), caller.context.clone());
-        if !self.is_forked_here(&who, &request.from).await?
+        // Each zone has its own revisions, so an earlier state is forked only within one.
+        if !request.at.is_latest()
+            || !self.is_forked_here(&who, &request.from).await?
             || self.mount_on(&who, &request.to, false).await?.is_some()
         {
             return Err(refusal);
         }
         run_to_completion(async move { site.fork_with_subzones(&who, request).await }).await
+    }
+
+    /// Updates a fork, and then each of its subforks. After a failure, the request can be repeated.
+    pub(super) async fn update_fork(
+        &self,
+        caller: &Caller,
+        request: UpdateFork,
+    ) -> Result<ForkUpdate> {
+        let who = &caller.context;
+        let files = self.space.site().state.files(who);
+        let points = match self.is_forked_here(who, &request.fork).await? {
+            true => files.mounts_to_fork(&request.fork).await?,
+            false => Vec::new(),
+        };
+        if points.is_empty() {
+            return self.in_one_zone(caller, request).await;
+        }
+        let mut there = request.clone();
+        "/".clone_into(&mut there.fork);
+        let mut report = files.update_fork(request).await?;
+        for point in points {
+            if let Some((point, _)) = self.mount_on(who, &point.path, true).await?
+                && point.mount.is_subfork()
+            {
+                let part = self.call_at(&point, who, there.clone()).await;
+                let hint = "the fork's other zones may have been updated";
+                let part = part.map_err(|error| error.with("hint", hint))?;
+                report.conflicts.extend(part.conflicts);
+                report.left_out.extend(part.left_out);
+            }
+        }
+        Ok(report)
     }
 
     pub(super) async fn merge(&self, caller: &Caller, request: Merge) -> Result<MergeReport> {
@@ -47,7 +81,26 @@ impl Router {
         {
             return self.in_one_zone(caller, request).await;
         }
-        run_to_completion(async move { site.merge_with_subzones(&who, request).await }).await
+        run_to_completion(async move { site.merge_with_subzones(&who, request, false).await }).await
+    }
+
+    pub(super) async fn review_merge(
+        &self,
+        caller: &Caller,
+        request: ReviewMerge,
+    ) -> Result<MergeReview> {
+        let (site, who) = (self.space.site(), &caller.context);
+        if !self.is_forked_here(who, &request.fork).await?
+            || site
+                .state
+                .files(who)
+                .mounts_to_fork(&request.fork)
+                .await?
+                .is_empty()
+        {
+            return self.in_one_zone(caller, request).await;
+        }
+        Box::pin(site.review_with_subzones(who, request, false)).await
     }
 
     /// Returns whether a path is in this zone's own tree, or is the mount point of a subzone or subfork.

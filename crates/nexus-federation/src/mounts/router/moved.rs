@@ -13,6 +13,7 @@ use super::merging::is_closed;
 use crate::transactions::{Destination, LocateZones};
 use crate::transport::messages::MoveCall;
 
+mod blame;
 mod restoring;
 mod undoing;
 mod versions;
@@ -25,6 +26,7 @@ fn report_rename(report: &mut UndoReport, from: &str, to: &str) {
     report
         .effects
         .retain(|it| !(it.path == from && it.kind == UndoKind::Remove || it.path == to));
+    report.diffs.retain(|it| it.path != from && it.path != to);
     report.effects.push(UndoEffect {
         path: to.to_owned(),
         kind: UndoKind::RenameBack,

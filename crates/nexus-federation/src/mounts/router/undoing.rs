@@ -310,6 +310,7 @@ impl Router {
     async fn plan(&self, caller: &Caller, step: &Step) -> Result<UndoReport> {
         let mut undo = step.undo.clone();
         (undo.dry_run, undo.allow_job) = (true, false);
+        undo.diff &= step.undo.dry_run;
         let report = self.run(caller, step, undo).await?;
         let aborts = !step.undo.dry_run && step.undo.on_conflict == OnConflict::Abort;
         let standing = report.conflicts.iter().find(|it| {

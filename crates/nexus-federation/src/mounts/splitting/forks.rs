@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use nexus_api::proposal_paths;
 use nexus_fs::Ino;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -30,7 +31,14 @@ pub(super) async fn check(site: &Site, top: Ino, kind: SplitKind) -> Result<Opti
             None => false,
         };
     }
+    let ids = runs.iter().filter_map(|path| proposal_paths::id_of(path));
+    let proposals: BTreeSet<String> = ids.map(str::to_owned).collect();
+    runs.retain(|path| !proposal_paths::contains(path));
     let advice = [
+        named(
+            "have these proposals accepted or rejected, and stop their agents for two minutes",
+            &proposals,
+        ),
         named(
             "merge these forks with `nexus merge`, or remove them with `nexus rm -r`",
             &changed,

@@ -35,6 +35,8 @@ impl Pass<'_> {
             let rows = parts.map(|pair| Op::Delete(keys::part(pair.part)));
             step.ops.extend(rows);
             step.ops.push(Op::DeleteRange(keys::merges_of(number)));
+            step.ops
+                .extend(keys::rows_of_updates(number).map(Op::DeleteRange));
         }
         Ok(())
     }

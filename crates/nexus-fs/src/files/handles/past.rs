@@ -242,6 +242,7 @@ impl PastZone {
             at: Some(self.revision),
             fresh: false,
             overlay: None,
+            baseline: None,
         }
     }
 

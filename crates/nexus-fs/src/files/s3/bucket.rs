@@ -62,6 +62,7 @@ impl Bucket {
             at: None,
             fresh: false,
             overlay: None,
+            baseline: None,
         }
     }
 

@@ -157,7 +157,9 @@ impl Search {
             }
             let (actor, name) = (&head.record.actor, head.record.session.as_ref());
             let may_be_new = is_on_page && name.is_none_or(|name| !self.names.contains(name));
-            let is_wanted = query.actor.as_ref().is_none_or(|wanted| wanted == actor)
+            let has_part =
+                |wanted: &String| wanted == actor || head.record.authors.contains(wanted);
+            let is_wanted = query.actor.as_ref().is_none_or(has_part)
                 && (may_be_new || self.open.contains_key(actor));
             if is_wanted && let Some(record) = reader.visible(head).await? {
                 self.note(record, is_on_page);

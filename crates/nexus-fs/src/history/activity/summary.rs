@@ -35,6 +35,7 @@ pub(super) async fn review(
         .iter()
         .filter(|file| matches!(file.kind, Added | Modified));
     let mut others: BTreeSet<&String> = records.iter().map(|record| &record.actor).collect();
+    others.extend(records.iter().flat_map(|record| &record.authors));
     others.remove(&first.actor);
     let is_uniform = records
         .iter()

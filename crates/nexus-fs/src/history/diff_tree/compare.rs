@@ -68,19 +68,14 @@ async fn row(sides: &[Side<'_>; 2], pair: Pair, in_place: InPlace) -> Result<Opt
         [Some(old), Some(new)] => differences(sides, &pair, old, new).await?,
         _ => Differences::default(),
     };
-    let was_linked = inodes[OLD]
-        .as_ref()
-        .is_some_and(|old| !old.record.is_dir() && old.record.links > 1);
     let kind = match &pair.sides {
         [None, _] => TreeChangeKind::Added,
         [_, None] => TreeChangeKind::Removed,
         _ if pair.moved => TreeChangeKind::Renamed,
         _ if differs.any() => TreeChangeKind::Modified,
-        // A merge must separate a hard link that was replaced, even by an identical file.
+        // A merge follows inodes, so it must know of an entry that an identical one has replaced.
         [Some(old), Some(new)]
-            if in_place == InPlace::SameParent
-                && was_linked
-                && old.dentry.ino != new.dentry.ino =>
+            if in_place == InPlace::SameParent && old.dentry.ino != new.dentry.ino =>
         {
             TreeChangeKind::Modified
         }

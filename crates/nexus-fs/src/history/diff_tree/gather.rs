@@ -95,7 +95,12 @@ impl<'a> Collector<'a> {
     }
 
     pub(super) async fn gather(&mut self, way: Method) -> Result<()> {
-        if way != Method::Walk && self.can_use_log().await? {
+        if self.sides[OLD].view.baseline.is_some() {
+            if Box::pin(self.by_rows()).await? {
+                return Ok(());
+            }
+            self.forget();
+        } else if way != Method::Walk && self.can_use_log().await? {
             if way == Method::Shorter && self.try_walk().await? {
                 return Ok(());
             }
@@ -120,13 +125,22 @@ impl<'a> Collector<'a> {
     }
 
     /// Returns whether the operation log can explain how one tree became the other. It cannot if
-    /// the roots are different directories, or if the log has been compacted.
+    /// the roots are different directories, if they are in a fork that was updated in between, or if
+    /// the log has been compacted.
     async fn can_use_log(&self) -> Result<bool> {
         let [old, new] = &self.sides;
         if old.top_directory().is_none() || old.top_ino() != new.top_ino() {
             return Ok(false);
         }
-        let (from, _) = self.span();
+        let (from, to) = self.span();
+        if let Some(part) = self.sides[self.later()]
+            .view
+            .part(old.top_ino().unwrap_or(0))
+            .await?
+            && self.session.zone.epoch(&part, Some(to)).await?.since > from.max(part.since)
+        {
+            return Ok(false);
+        }
         Ok(self.session.zone.oldest_readable() <= from)
     }
 

@@ -69,6 +69,34 @@ impl Collector<'_> {
         let Some(touched) = read_log(self.session, after, until).await? else {
             return Ok(false);
         };
+        self.look_at(touched).await
+    }
+
+    /// Finds the differences between a fork and what it inherits from the fork's rows. Returns `false`
+    /// if those are not sufficient.
+    pub(super) async fn by_rows(&mut self) -> Result<bool> {
+        let (view, top) = (self.sides[NEW].view, self.sides[NEW].top_ino());
+        let Some(part) = view.part(top.unwrap_or(0)).await? else {
+            return Ok(false);
+        };
+        let rows = view.own_rows(&part).await?;
+        // A later update may have deleted rows.
+        if view.tree.epoch(&part, None).await? != view.epoch(&part).await? {
+            return Ok(false);
+        }
+        let touched = Touched {
+            names: rows
+                .names
+                .into_keys()
+                .map(|(parent, name)| Name::new(parent, name))
+                .collect(),
+            inodes: rows.inodes.into_keys().collect(),
+            trees: HashSet::new(),
+        };
+        self.look_at(touched).await
+    }
+
+    async fn look_at(&mut self, touched: Touched) -> Result<bool> {
         if self.is_below_any(&touched.trees) {
             return Ok(false);
         }

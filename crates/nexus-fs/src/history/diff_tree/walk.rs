@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use nexus_kernel::{Freshness, Result};
+use nexus_kernel::{Freshness, Result, Revision};
 
 use super::gather::{Collector, PAGE};
 use super::side::{NEW, Name, OLD, is_directory};
@@ -102,6 +102,9 @@ impl Collector<'_> {
         for ((name, both), live) in same.into_iter().zip(live) {
             let changed = match live {
                 _ if both[OLD].ino != both[NEW].ino => self.has_changed(both).await?,
+                _ if self.is_updated_after(both[NEW].ino, since).await? => {
+                    live.is_some() || self.has_changed(both).await?
+                }
                 Some(live) => live.revision > since,
                 // An inode that a fork inherits has no row of its own, so it has never changed.
                 None => !is_forked(both[NEW].ino),
@@ -112,6 +115,15 @@ impl Collector<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether an inode is in a fork whose base has advanced, so that its row tells nothing.
+    async fn is_updated_after(&self, ino: u64, revision: Revision) -> Result<bool> {
+        let view = self.sides[self.later()].view;
+        let Some(part) = view.part(ino).await? else {
+            return Ok(false);
+        };
+        Ok(view.tree.epoch(&part, None).await?.since > revision.max(part.since))
     }
 
     /// Returns whether two entries refer to the same file. They do if they have the same inode or,

@@ -2,7 +2,7 @@
 
 use nexus_kernel::{Error, Result, Revision, Scan};
 
-use super::Segment;
+use super::{Segment, is_review};
 use crate::history::log::decode;
 use crate::keys;
 use crate::shared::Shared;
@@ -72,10 +72,11 @@ impl Shared {
                 segment.until = head.record.revision;
                 if let Some(whole) = head.whole(&*self.metastore).await? {
                     bytes += whole.bytes;
-                    // The feed reports changes to files, so commits of service rows are skipped.
-                    segment
-                        .records
-                        .extend(Some(whole.record).filter(|record| record.service_rows.is_empty()));
+                    // The feed skips the commits of services, except those that are events.
+                    let record = whole.record;
+                    if record.service_rows.is_empty() || is_review(&record) {
+                        segment.records.push(record);
+                    }
                 }
                 // Check after each record, because continuation rows are not part of the page's
                 // byte limit.

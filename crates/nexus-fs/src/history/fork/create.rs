@@ -1,15 +1,16 @@
 //! Creates a fork in one commit of a few rows, however much the directory contains.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_api::run_forks;
+use nexus_api::{proposal_paths, run_forks};
 use nexus_kernel::{Error, Kind, Op, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
 use super::mounts::mounts_of;
+use super::past::PastTree;
 use crate::caller::ReadKind;
 use crate::forks::in_part;
 use crate::forks::numbers::{PARTS_END, part_of};
@@ -24,7 +25,7 @@ use crate::session::Session;
 use crate::steps::{CustomStep, Slot, Step, exists, not_a_directory};
 use crate::tree::newest_format;
 use crate::tx::Tx;
-use crate::types::{Changed, FileKind, ForkOptions, Ino};
+use crate::types::{At, Changed, FileKind, ForkOptions, Ino};
 use crate::view::{View, next_key};
 
 /// The maximum number of parts in one fork. A fork has one part for itself, and one for each fork,
@@ -59,6 +60,27 @@ impl Session {
         self.fork_with_mounts(from, to, options, Vec::new()).await
     }
 
+    /// Works like [`fork`](Self::fork), but starts from the state at `at`, such as a snapshot. A merge
+    /// applies only the fork's own changes. The time that this takes may grow with the number of entries.
+    ///
+    /// # Errors
+    ///
+    /// Also returns `NotFound` if that state is no longer kept, and `Unsupported` if the directory then had a
+    /// mount point.
+    pub async fn fork_at(
+        &self,
+        from: &str,
+        to: &str,
+        at: At,
+        options: ForkOptions,
+    ) -> Result<Changed> {
+        let past = match self.view(at).await?.at {
+            Some(revision) => Some(Box::pin(self.past_tree(from, revision)).await?),
+            None => None,
+        };
+        self.make_fork(from, to, options, Vec::new(), past).await
+    }
+
     /// Works like [`fork`](Self::fork), for a caller that itself forks what these mount points lead to.
     #[doc(hidden)]
     pub async fn fork_with_mounts(
@@ -68,16 +90,28 @@ impl Session {
         options: ForkOptions,
         mounts: Vec<Ino>,
     ) -> Result<Changed> {
+        self.make_fork(from, to, options, mounts, None).await
+    }
+
+    async fn make_fork(
+        &self,
+        from: &str,
+        to: &str,
+        options: ForkOptions,
+        mounts: Vec<Ino>,
+        past: Option<PastTree>,
+    ) -> Result<Changed> {
         let durability = options.durability;
         let step = Fork {
             from: from.to_owned(),
             to: to.to_owned(),
             options,
             mounts,
+            past,
         };
         let step = Step::Custom(Box::new(step));
         let mut changed = self.caller.run(step, durability).await?;
-        let at = crate::At::Revision(changed.revision);
+        let at = At::Revision(changed.revision);
         // The fork has been created, even if reading its attributes fails now.
         changed.stat = self.lstat(path::normalize(to)?, at).await.ok();
         Ok(changed)
@@ -89,6 +123,7 @@ struct Fork {
     to: String,
     options: ForkOptions,
     mounts: Vec<Ino>,
+    past: Option<PastTree>,
 }
 
 #[async_trait]
@@ -99,8 +134,15 @@ impl CustomStep for Fork {
     }
 }
 
-async fn fork(tx: &mut Tx<'_>, step: &Fork) -> Result<()> {
-    let source = tx.resolve(&step.from, true).await?;
+/// Resolves the origin and the path of the fork, and checks that the caller may fork the one to the other.
+async fn find_ends<'s>(tx: &mut Tx<'_>, step: &'s Fork) -> Result<[ResolvedPath<'s>; 2]> {
+    let source = match &step.past {
+        Some(past) => {
+            let then = tx.view().as_of(past.revision);
+            Box::pin(tx.caller.resolve(&then, &step.from, true)).await?
+        }
+        None => tx.resolve(&step.from, true).await?,
+    };
     tx.permit(Action::Read, &source).await?;
     let target = tx.resolve(&step.to, false).await?;
     let permitted = tx.permit(Action::Create, &target).await;
@@ -110,10 +152,30 @@ async fn fork(tx: &mut Tx<'_>, step: &Fork) -> Result<()> {
     if source.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&source.path));
     }
-    let mounts = mounts_of(tx.view(), origin).await?;
-    if mounts.iter().any(|it| !step.mounts.contains(&it.ino)) {
-        tx.check_holds_no_mount(&source).await?;
+    if step.past.is_none() {
+        let mounts = mounts_of(tx.view(), origin).await?;
+        if mounts.iter().any(|it| !step.mounts.contains(&it.ino)) {
+            tx.check_holds_no_mount(&source).await?;
+        }
     }
+    Ok([source, target])
+}
+
+/// Returns the base revision, and the parts that the origin's tree has at it.
+async fn find_base(tx: &mut Tx<'_>, step: &Fork, origin: u64) -> Result<(Revision, Vec<u64>)> {
+    if let Some(past) = &step.past {
+        return Ok((past.revision, past.parts.clone()));
+    }
+    // Guard against the origin being removed.
+    tx.inode(origin).await?;
+    let base = tx.tree().revision_to_read().await?;
+    let skips_runs = proposal_paths::contains(&step.to);
+    Ok((base, parts_below(tx, origin, skips_runs).await?))
+}
+
+async fn fork(tx: &mut Tx<'_>, step: &Fork) -> Result<()> {
+    let [source, target] = Box::pin(find_ends(tx, step)).await?;
+    let origin = source.found()?.ino;
     let Slot { parent, name } = match target.end {
         End::Blocked | End::Circle | End::Mount => return Err(target.obstacle()),
         End::Found(_) => return Err(exists(&target.path)),
@@ -124,10 +186,7 @@ async fn fork(tx: &mut Tx<'_>, step: &Fork) -> Result<()> {
     // the commit.
     tx.moves_directory();
     tx.read_guarded(keys::FILES_CROSSED.into()).await?;
-    // Guard against the origin being removed.
-    tx.inode(origin).await?;
-    let base = tx.tree().revision_to_read().await?;
-    let sources = parts_below(tx, origin).await?;
+    let (base, sources) = find_base(tx, step, origin).await?;
     let depth = depth_over(tx, &sources).await?;
     let pairs = take_parts(tx, sources).await?;
     let number = pairs[0].part;
@@ -183,15 +242,18 @@ fn creator(tx: &Tx<'_>, name: &str) -> String {
     }
 }
 
-/// Returns the root of the subfork that a part belongs to. Subforks are not inherited, because each would
-/// otherwise contain all earlier ones.
-async fn subfork_root(view: View<'_>, part: u64) -> Result<Option<u64>> {
-    if !view.tree.has_run_forks() || part == 0 {
-        return Ok(None);
+/// Returns whether an inode is the root of a fork that is not inherited: a subfork or a proposal, because
+/// each would otherwise contain all earlier ones, and with `skips_runs` any run fork.
+pub(super) async fn is_skipped(view: View<'_>, ino: u64, skips_runs: bool) -> Result<bool> {
+    if !view.tree.has_run_forks() {
+        return Ok(false);
     }
-    let part = view.tree.part(part).await?;
-    let part = part.filter(|it| it.record.parent == Ino::ROOT.0);
-    Ok(part.and_then(|it| run_forks::subfork_of(&it.record.name).map(|_| it.root())))
+    let part = view.tree.part(part_of(ino)).await?;
+    Ok(part.is_some_and(|part| {
+        let fork = &part.record;
+        let is_subfork = fork.parent == Ino::ROOT.0 && run_forks::subfork_of(&fork.name).is_some();
+        ino == part.root() && (is_subfork || fork.is_proposal() || skips_runs && fork.is_run_fork())
+    }))
 }
 
 fn names_run_fork(path: &str) -> bool {
@@ -235,15 +297,9 @@ async fn check_readers(
 
 /// Pins the base revisions, so that everything the fork inherits stays readable.
 async fn pin_bases(tx: &mut Tx<'_>, record: &PartRecord) -> Result<()> {
-    let mut bases = BTreeSet::from([record.base]);
-    for pair in &record.pairs {
-        if let Some(part) = tx.tree().part(pair.source).await? {
-            bases.extend(tx.tree().bases_of(&part).await?);
-        }
-    }
-    for base in bases {
-        let key = keys::fork_pin(Revision(base), record.pairs[0].part);
-        tx.hold_revision(Revision(base), key).await?;
+    for base in tx.tree().bases_of(record, Revision(record.base)).await? {
+        let key = keys::fork_pin(base, record.fork());
+        tx.hold_revision(base, key).await?;
     }
     Ok(())
 }
@@ -251,11 +307,11 @@ async fn pin_bases(tx: &mut Tx<'_>, record: &PartRecord) -> Result<()> {
 /// Returns the parts that inodes at or below a directory can belong to. The directory's own part
 /// comes first, followed by the parts that names below it lead into. If one part of a fork is
 /// included, so are all its other parts.
-async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
+async fn parts_below(tx: &Tx<'_>, dir: u64, skips_runs: bool) -> Result<Vec<u64>> {
     let view = tx.view();
     let mut parts = vec![part_of(dir)];
-    add_fork_of(tx, part_of(dir), &mut parts).await?;
-    let mut below = DescendantCache::of(view, dir);
+    add_fork_of(view, part_of(dir), &mut parts).await?;
+    let mut below = DescendantCache::of(view, dir, skips_runs);
     let mut range = keys::all_borders();
     loop {
         let page = view.scan(range.clone(), PAGE).await?;
@@ -267,12 +323,12 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
                 .ok_or_else(|| unreadable("name that leads into another fork"))?;
             range.start = next_key(&row.key);
             if !parts.contains(&part) {
-                let is_subfork = parent == Ino::ROOT.0 && subfork_root(view, part).await?.is_some();
-                if is_subfork || !below.has(parent).await? {
+                let entry: DentryRecord = records::decode(row.value.bytes.clone())?;
+                if is_skipped(view, entry.ino, skips_runs).await? || !below.has(parent).await? {
                     continue;
                 }
                 parts.push(part);
-                add_fork_of(tx, part, &mut parts).await?;
+                add_fork_of(view, part, &mut parts).await?;
             }
             // One name that leads into the part is enough.
             range.start = keys::borders_into(part).end;
@@ -288,12 +344,17 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
 struct DescendantCache<'v> {
     view: View<'v>,
     known: HashMap<u64, bool>,
+    skips_runs: bool,
 }
 
 impl<'v> DescendantCache<'v> {
-    fn of(view: View<'v>, top: u64) -> Self {
+    fn of(view: View<'v>, top: u64, skips_runs: bool) -> Self {
         let known = HashMap::from([(top, true), (Ino::ROOT.0, top == Ino::ROOT.0)]);
-        Self { view, known }
+        Self {
+            view,
+            known,
+            skips_runs,
+        }
     }
 
     async fn has(&mut self, dir: u64) -> Result<bool> {
@@ -304,7 +365,7 @@ impl<'v> DescendantCache<'v> {
                 break *known;
             }
             passed.push(here);
-            if subfork_root(self.view, part_of(here)).await? == Some(here) {
+            if is_skipped(self.view, here, self.skips_runs).await? {
                 break false;
             }
             match self.view.directory_above(here).await? {
@@ -319,8 +380,8 @@ impl<'v> DescendantCache<'v> {
     }
 }
 
-async fn add_fork_of(tx: &Tx<'_>, part: u64, parts: &mut Vec<u64>) -> Result<()> {
-    if let Some(part) = tx.tree().part(part).await? {
+pub(super) async fn add_fork_of(view: View<'_>, part: u64, parts: &mut Vec<u64>) -> Result<()> {
+    if let Some(part) = view.tree.part(part).await? {
         for pair in &part.record.pairs {
             if !parts.contains(&pair.part) {
                 parts.push(pair.part);

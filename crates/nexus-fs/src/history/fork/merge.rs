@@ -6,38 +6,45 @@
 //! merged. A file that has since been moved or [saved](crate::history::identity) on either side is still found.
 //! The whole merge is one atomic commit.
 
-use nexus_api::MergeResolution;
-use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_api::{Merge, MergeResolution, ask};
+use nexus_kernel::Revision;
 use nexus_tree::Compiled;
 
-use crate::keys;
 use crate::session::Session;
-use crate::steps::ATTEMPTS_MAX;
-use crate::tx::Tx;
 
 pub use nexus_api::{MergeOptions, MergeStrategy};
 
 mod apply;
 mod attributes;
+mod authors;
 mod before_split;
 mod borders;
 mod change;
+mod commit;
 mod contents;
 mod counterparts;
 mod databases;
+mod entries;
 mod history;
 mod in_place;
+mod kept;
 mod names;
+mod needs;
 mod new_entry;
+mod pending;
 mod places;
 mod plan;
+mod rehearsal;
 mod replacement;
 mod resolutions;
+mod review;
+mod selection;
 mod sides;
 mod text;
+mod update;
 
 pub use text::{MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX};
-pub(crate) use text::{Merged, as_text, merge as merge_texts, steps_to_compare};
+pub(crate) use text::{Merged, merge as merge_texts, steps_to_compare};
 
 /// The maximum number of changes in one merge.
 pub const MERGE_CHANGES_MAX: usize = 10_000;
@@ -196,109 +203,14 @@ impl Session {
         options: MergeOptions,
         resolutions: &'a [MergeResolution],
     ) -> Compiled<'a, MergeReport> {
-        Box::pin(async move {
-            if !self.zone.tree.mounts.is_empty() && !self.mounts_to_fork(fork).await?.is_empty() {
-                let message = "the fork has files in several zones; merge it with `nexus merge`";
-                return Err(Error::unsupported(message).with(nexus_api::ZONE_MOUNT, true));
-            }
-            self.merge_without_mounts(fork, options, resolutions).await
-        })
+        let request = ask!(Merge {
+            fork: fork.to_owned(),
+            into: options.into,
+            strategy: options.strategy,
+            resolutions: resolutions.to_vec(),
+            dry_run: options.dry_run,
+            durability: options.durability,
+        });
+        Box::pin(async move { self.merge_requested(&request).await })
     }
-
-    /// Works like [`merge_resolving`](Self::merge_resolving), for a caller that itself merges what the
-    /// fork's mount points lead to.
-    #[doc(hidden)]
-    pub fn merge_without_mounts<'a>(
-        &'a self,
-        fork: &'a str,
-        options: MergeOptions,
-        resolutions: &'a [MergeResolution],
-    ) -> Compiled<'a, MergeReport> {
-        Box::pin(async move {
-            let chosen = resolutions::by_path(resolutions)?;
-            let mut texts = contents::Texts::default();
-            for attempt in 0..ATTEMPTS_MAX {
-                let started = self.zone.revision_to_read().await?;
-                let mut tx = Tx::begin(&self.caller, attempt);
-                tx.depends_on_path();
-                let (sides, mut plan) = match sides_and_plan(
-                    self, &mut tx, fork, &options, &chosen, &mut texts,
-                )
-                .await
-                {
-                    Err(_) if tx.is_torn() && attempt < crate::steps::TORN_MAX => continue,
-                    planned => planned?,
-                };
-                let decided = plan.conflicts.iter().all(|conflict| conflict.resolved);
-                let mut report = MergeReport {
-                    fork: sides.fork_path.clone(),
-                    into: sides.target.path.clone(),
-                    base: sides.history.base,
-                    merged: sides.merged,
-                    revision: None,
-                    applied: decided && !options.dry_run,
-                    changes: std::mem::take(&mut plan.changes),
-                    conflicts: std::mem::take(&mut plan.conflicts),
-                    backups: std::mem::take(&mut plan.backups).into_iter().collect(),
-                };
-                report.changes.sort_by(|a, b| a.path.cmp(&b.path));
-                if !report.applied {
-                    return Ok(report);
-                }
-                sides.admit_read().await?;
-                let is_idle = plan.is_idle;
-                let changes = match plan.apply(&mut tx, &sides.target.path).await {
-                    Err(error) if may_be_outdated(&tx, started, &error).await? => continue,
-                    applied => applied?,
-                };
-                let outcome = match changes {
-                    true => history::Outcome::Changed,
-                    false if is_idle => history::Outcome::Idle,
-                    false => history::Outcome::Empty,
-                };
-                sides.note_merge(&mut tx, outcome).await?;
-                if let Some(note) = &self.note {
-                    note.stage(&mut tx);
-                }
-                if let Some(committed) = tx.commit(options.durability).await? {
-                    report.revision = changes.then_some(committed.revision);
-                    return Ok(report);
-                }
-                tokio::task::yield_now().await;
-            }
-            Err(Error::conflict(
-                "the files kept being changed by other writers during the merge; try again",
-            ))
-        })
-    }
-}
-
-/// Returns whether a plan may have failed because a directory was moved or removed after `since`.
-async fn may_be_outdated(tx: &Tx<'_>, since: Revision, error: &Error) -> Result<bool> {
-    let about_paths = [
-        Kind::NotFound,
-        Kind::WrongType,
-        Kind::AlreadyExists,
-        Kind::Conflict,
-    ];
-    if !about_paths.contains(&error.kind()) {
-        return Ok(false);
-    }
-    let topology = tx.view().get(keys::TOPOLOGY).await?;
-    Ok(topology.is_some_and(|row| row.revision > since))
-}
-
-async fn sides_and_plan<'t>(
-    session: &'t Session,
-    tx: &mut Tx<'t>,
-    fork: &str,
-    options: &MergeOptions,
-    resolutions: &resolutions::Resolutions<'_>,
-    texts: &mut contents::Texts,
-) -> Result<(sides::Sides<'t>, plan::Plan)> {
-    let sides = sides::Sides::find(session, tx, fork, options.into.as_deref()).await?;
-    let plan = plan::Plan::make(session, tx, &sides, options, resolutions, texts).await;
-    let plan = plan.map_err(|error| sides.history.explain(error))?;
-    resolutions::check_current(tx, resolutions, &plan.conflicts).await?;
-    Ok((sides, plan))
 }

@@ -2,7 +2,7 @@
 
 use nexus_kernel::{Result, Revision};
 use nexus_macros::compile_once;
-use nexus_text::{TEXT_BYTES_MAX, as_text};
+use nexus_text::{LineCodec, TEXT_BYTES_MAX};
 
 use super::names::Tenure;
 use super::rule::{Evidence, Likeness};
@@ -258,6 +258,6 @@ impl Identity<'_> {
             return Ok(None);
         }
         let bytes = self.view.tree.content.bytes(record, 0..record.size).await?;
-        Ok(as_text(&bytes))
+        Ok(LineCodec::default().decode(&bytes))
     }
 }

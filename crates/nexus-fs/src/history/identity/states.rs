@@ -80,6 +80,11 @@ impl Identity<'_> {
         Ok(state.filter(|state| state.since <= at && state.is_named()))
     }
 
+    /// Returns whether the writer of the commit `step` had only just created an inode.
+    pub(crate) async fn is_prepared(&mut self, ino: u64, step: Revision) -> Result<bool> {
+        Ok(self.past(ino, step).await?.is_recent)
+    }
+
     /// Returns what the writer of the commit `step` had done to an inode before it.
     pub(super) async fn past(&mut self, ino: u64, step: Revision) -> Result<Past> {
         let mut range = keys::inode_history_before(ino, step.next());

@@ -9,7 +9,7 @@ use crate::view::View;
 
 /// The derivation of an inode of a fork from an inode of the origin.
 pub(super) struct Forked {
-    /// The commit that created the fork.
+    /// The commit that created or last updated the fork.
     pub at: Revision,
     pub derived: DerivedRecord,
     pub source: SourceRecord,
@@ -24,6 +24,7 @@ impl Session {
             at: Some(revision),
             fresh: false,
             overlay: None,
+            baseline: None,
         };
         let Some(part) = at(until).part(ino).await? else {
             return Ok(None);
@@ -34,9 +35,15 @@ impl Session {
         let Some((origin, was)) = at(until).history_before_fork(ino).await? else {
             return Ok(None);
         };
+        let epoch = self.zone.epoch(&part, Some(until)).await?;
+        // Only the state in which the fork was created is pinned.
+        let first = match epoch.since == part.since {
+            true => part.since,
+            false => until,
+        };
         let paths = (
-            at(part.base()).path_of(origin).await?,
-            at(part.since).path_of(ino).await?,
+            at(epoch.base).path_of(origin).await?,
+            at(first).path_of(ino).await?,
         );
         let (Some((from, _)), Some((path, _))) = paths else {
             return Ok(None);
@@ -52,14 +59,14 @@ impl Session {
             },
         };
         let derived = DerivedRecord {
-            time: part.record.time,
+            time: epoch.time,
             actor: part.record.owner.clone(),
             path,
             version,
             sources: Vec::new(),
         };
         Ok(Some(Forked {
-            at: part.since,
+            at: epoch.since,
             derived,
             source: source.into(),
         }))

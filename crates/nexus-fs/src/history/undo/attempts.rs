@@ -64,7 +64,13 @@ impl Attempts {
         let attempt = work.attempt(session, self.count, &mut self.texts).await?;
         drop(held);
         match attempt {
-            Attempt::Done(outcome) => return Ok(Some(*outcome)),
+            Attempt::Done(mut outcome) => {
+                if let Some(budget) = &choices.diffs {
+                    let pairs = std::mem::take(&mut outcome.to_compare);
+                    outcome.report.diffs = budget.diffs(session, pairs).await;
+                }
+                return Ok(Some(*outcome));
+            }
             Attempt::Deleted(more) => self.trees.extend(more),
             Attempt::Parents(parents) => {
                 for directory in parents.deleted() {

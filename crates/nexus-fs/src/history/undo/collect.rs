@@ -349,7 +349,8 @@ impl Collector<'_> {
     }
 
     async fn add(&mut self, record: Record) -> Result<()> {
-        if self.add_changes(&record, &record.changes).await? {
+        // Undoing an update's change would remove the whole fork.
+        if !log::is_update(&record) && self.add_changes(&record, &record.changes).await? {
             self.selection.actors.insert(record.actor);
         }
         Ok(())

@@ -58,6 +58,7 @@ impl<'c> Comparison<'c> {
             at,
             fresh: true,
             overlay: None,
+            baseline: None,
         };
         Self {
             session,

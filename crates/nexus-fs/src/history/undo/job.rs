@@ -168,6 +168,7 @@ impl<'j> Job<'j> {
             let mut report = self
                 .check(&Choices {
                     dry_run: true,
+                    diffs: choices.diffs.clone().filter(|_| choices.dry_run),
                     ..choices.clone()
                 })
                 .await?;
@@ -331,6 +332,7 @@ impl<'j> Job<'j> {
         }
         report.effects.sort_unstable();
         report.merged.sort_unstable();
+        report.diffs.sort_by(|one, other| one.path.cmp(&other.path));
         report
     }
 }
@@ -341,6 +343,11 @@ fn add<T>(list: &mut Vec<T>, more: Vec<T>, max: usize) {
 
 fn add_changes(report: &mut UndoReport, part: &mut UndoReport) {
     report.revisions.append(&mut part.revisions);
+    add(
+        &mut report.diffs,
+        std::mem::take(&mut part.diffs),
+        LISTED_MAX,
+    );
     add(
         &mut report.effects,
         std::mem::take(&mut part.effects),

@@ -17,7 +17,7 @@ use crate::history::activity::moved_from;
 use crate::history::handover::Side;
 use crate::history::log::{Change, ChangeKind, Heads, Record, Whole};
 use crate::types::At;
-use crate::{keys, path, records};
+use crate::{keys, path};
 
 /// The number of rows read at a time.
 const PAGE: usize = 100;
@@ -129,14 +129,19 @@ impl Collector<'_> {
         let mut rows = view.scanner(keys::merges_of(part.fork()), PAGE);
         while let Some(row) = rows.next_row().await? {
             let target = keys::last_number(&row.key);
-            let mut merged: MergedRecord = records::decode(row.value.bytes)?;
-            if let Some(last) = merged.recent.last_mut() {
-                last.commit = row.value.revision.0;
-            }
-            for merge in merged.recent.iter().filter(|it| !it.is_empty) {
-                let commit = Revision(merge.commit);
+            let merged = MergedRecord::read(row.value)?;
+            let whole = merged
+                .recent
+                .iter()
+                .map(|it| (it.base, it.commit, it.is_empty));
+            let partial = merged
+                .partial
+                .iter()
+                .map(|it| (it.base, it.commit, it.is_empty));
+            for (base, commit, _) in Vec::from_iter(whole.chain(partial).filter(|it| !it.2)) {
+                let commit = Revision(commit);
                 if ours
-                    .range(Revision(merge.base).next()..)
+                    .range(Revision(base).next()..)
                     .next()
                     .is_some_and(|it| *it < commit)
                 {

@@ -5,6 +5,7 @@ use nexus_service_api::Action;
 
 use super::classify::{Classified, Classifier};
 use super::conflicts::ConflictPolicy;
+use super::diffs::{Pairs, pairs};
 use super::finalise::Analysis;
 use super::places::DirectoryPaths;
 use super::plan::Plan;
@@ -82,6 +83,10 @@ impl Work<'_> {
             told.stands
         };
         Ok(Outcome {
+            to_compare: match self.choices.diffs {
+                Some(_) => pairs(tx, rows, &planned.plan, steps).await?,
+                None => Pairs::new(),
+            },
             is_whole: !is_left
                 && report.kept.is_empty()
                 && report.remaining.is_empty()

@@ -93,6 +93,7 @@ impl Session {
                 at: Some(tree.revision),
                 fresh: true,
                 overlay: None,
+                baseline: None,
             };
             if then.inode(tree.top).await?.is_none() {
                 // The directory was empty and was removed immediately.
@@ -166,6 +167,7 @@ impl Session {
             at,
             fresh: true,
             overlay: None,
+            baseline: None,
         };
         let then = at(Some(before(tree.revision)));
         let Some(inode) = then.inode(tree.top).await? else {

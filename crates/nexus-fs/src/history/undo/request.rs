@@ -40,6 +40,7 @@ impl Request {
                 on_conflict: options.on_conflict,
                 discard: super::discard::normalized(discard)?,
                 dry_run: options.dry_run,
+                diffs: None,
                 restore_times: false,
                 durability: options.durability,
             },
@@ -74,6 +75,7 @@ impl Request {
             .try_for_each(|actor| check_actor(actor))?;
         request.is_save = undo.save.is_some();
         request.choices.restore_times = undo.restore_times;
+        request.choices.diffs = undo.diff.then(Default::default);
         request.allows_job = undo.allow_job;
         Ok(request)
     }

@@ -86,6 +86,7 @@ impl Restoration {
                 on_conflict: OnConflict::Force,
                 discard: Vec::new(),
                 dry_run: options.dry_run,
+                diffs: None,
                 restore_times: false,
                 durability: options.durability,
             },

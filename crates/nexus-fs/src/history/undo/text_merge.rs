@@ -138,8 +138,12 @@ async fn merged<F: Fn(Revision) -> bool>(
         return Ok(None);
     };
     let TextHistory { ours, now, .. } = course;
+    let (remains, codec) = &*remains;
     let odds = remains.odds();
-    let text = Bytes::from(RevertedText::clone(&remains).into_text());
+    let text = codec.encode(RevertedText::clone(remains).into_text());
+    let Some(text) = text.map(Bytes::from) else {
+        return Ok(None);
+    };
     Ok(Some(Merged {
         is_now: is_there && is_of(&now, &text),
         text,

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::Result;
+use nexus_text::LineCodec;
 
 use super::lines::{Ages, RevertedText};
 use super::values::Contents;
 use crate::compute::compute;
-use crate::history::fork::{MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, as_text, steps_to_compare};
+use crate::history::fork::{MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, steps_to_compare};
 use crate::session::Session;
 
 /// The maximum number of our changes that are removed from one text one by one, and the maximum
@@ -49,10 +50,15 @@ impl TextHistory {
     }
 }
 
+/// A text without our changes, and what encodes it as its file is encoded.
+pub(super) type Reverted = (RevertedText, LineCodec);
+
 /// A cache of texts with our changes removed, keyed by the etags of their inputs, so that a retry
 /// after a lost race does not repeat the work.
 pub(super) struct Texts {
-    known: HashMap<Vec<Bytes>, Option<Arc<RevertedText>>>,
+    known: HashMap<Vec<Bytes>, Option<Arc<Reverted>>>,
+    /// Decodes the versions of the text that is being worked on.
+    codec: LineCodec,
     steps: u64,
     bytes: u64,
 }
@@ -61,6 +67,7 @@ impl Default for Texts {
     fn default() -> Self {
         Self {
             known: HashMap::new(),
+            codec: LineCodec::default(),
             steps: STEPS_MAX,
             bytes: BYTES_MAX,
         }
@@ -74,16 +81,17 @@ impl Texts {
         &mut self,
         session: &Session,
         course: &TextHistory,
-    ) -> Result<Option<Arc<RevertedText>>> {
+    ) -> Result<Option<Arc<Reverted>>> {
         let key = course.key();
         if let Some(known) = self.known.get(&key) {
             return Ok(known.clone());
         }
+        self.codec = LineCodec::default();
         let remains = match course.ours.len().max(course.others.len()) > CHANGES_MAX {
             true => None,
             false => self.take_away(session, course).await?,
         };
-        let remains = remains.map(Arc::new);
+        let remains = remains.map(|text| Arc::new((text, self.codec)));
         self.known.insert(key, remains.clone());
         Ok(remains)
     }
@@ -187,6 +195,6 @@ impl Texts {
         self.bytes -= contents.size;
         let record = contents.as_record();
         let bytes = session.zone.content.bytes(&record, 0..record.size).await?;
-        Ok(as_text(&bytes))
+        Ok(self.codec.decode(&bytes))
     }
 }

@@ -1,10 +1,12 @@
 //! The inputs and the outcome of one attempt at an undo or a restore.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use nexus_kernel::{Durability, Guard};
 
 use super::conflicts::Conflicts;
+use super::diffs::{DiffBudget, Pairs};
 use super::parents::Parents;
 use super::plan::Plan;
 use super::rebuild::PurgeHold;
@@ -19,6 +21,8 @@ pub(super) struct Choices {
     /// The paths at which foreign work may be discarded.
     pub discard: Vec<String>,
     pub dry_run: bool,
+    /// Set if the report is to have diffs.
+    pub diffs: Option<Arc<DiffBudget>>,
     pub restore_times: bool,
     pub durability: Durability,
 }
@@ -36,6 +40,8 @@ pub(super) enum Attempt {
 
 pub(super) struct Outcome {
     pub report: UndoReport,
+    /// The contents that have yet to be compared for the report.
+    pub to_compare: Pairs,
     /// Whether nothing remains to be undone.
     pub is_whole: bool,
     /// Whether there is a conflict that undoing the rest of the selection would not remove.

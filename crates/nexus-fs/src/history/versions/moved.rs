@@ -53,6 +53,7 @@ impl Session {
                 current: false,
                 path: place.map(|(path, _)| path),
                 program: None,
+                merged_by: None,
             });
         }
         Ok((saves, origin))

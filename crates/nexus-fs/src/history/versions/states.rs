@@ -51,6 +51,8 @@ pub(crate) struct States<'a> {
     identity: Identity<'a>,
     /// The last version that the caller was found to be allowed to read.
     permitted: u64,
+    /// Whether the walk has ended at a version that the caller may not read.
+    is_hidden: bool,
     /// The last inode with a name that the walk left for a predecessor without one, such as the loser
     /// of a conflict between sites.
     named_successor: Option<u64>,
@@ -73,12 +75,17 @@ impl<'a> States<'a> {
             passed_collected: false,
             identity: Identity::new(session),
             permitted: newest.record.version,
+            is_hidden: false,
             named_successor: None,
         }
     }
 
     pub(super) fn newest(&self) -> u64 {
         self.newest
+    }
+
+    pub(super) fn is_hidden(&self) -> bool {
+        self.is_hidden
     }
 
     /// Returns the inode that the next state belongs to.
@@ -195,6 +202,7 @@ impl<'a> States<'a> {
         };
         let (ino, record) = (self.ino, &state.record);
         if record.version != self.permitted && !self.may_read(&state).await? {
+            self.is_hidden = true;
             return Ok(None);
         }
         self.permitted = record.version;
@@ -315,9 +323,11 @@ impl<'a> States<'a> {
         }
     }
 
-    /// Continues with the history of the origin's inode, from its state when the fork was created.
+    /// Continues with the history of the origin's inode, from its state at the base that the fork had then.
     async fn before_fork(&mut self) -> Result<Option<State>> {
+        // A later base may have this inode's own merged states.
         let view = self.session.zone.view(At::Latest).await?;
+        let view = view.as_of(before(self.before));
         let Some((source, inode)) = view.history_before_fork(self.ino).await? else {
             return Ok(None);
         };

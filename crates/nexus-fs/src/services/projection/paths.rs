@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_stream::try_stream;
 use futures::{StreamExt, TryFutureExt, stream};
+use nexus_api::proposal_paths;
 use nexus_kernel::{Result, Revision};
 use nexus_store_api::tables::{FILES, METADATA, TAGS, Table};
 use nexus_store_api::{Cell, Edit};
@@ -80,7 +81,8 @@ fn inserted(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> E
     })
 }
 
-/// Walks the given paths and the trees below them, holding one page of names for each level.
+/// Walks the given paths and the trees below them, holding one page of names for each level. It
+/// leaves out proposals.
 pub(super) struct Walk<'v> {
     view: View<'v>,
     /// A stack of the paths still to visit.
@@ -102,7 +104,8 @@ impl<'v> Walk<'v> {
         loop {
             tokio::task::coop::consume_budget().await;
             if let Some((path, place)) = self.places.pop() {
-                let Some((ino, inode)) = place.found else {
+                let found = place.found.filter(|_| !proposal_paths::contains(&path));
+                let Some((ino, inode)) = found else {
                     continue;
                 };
                 if place.with_all_below && inode.record.is_dir() {

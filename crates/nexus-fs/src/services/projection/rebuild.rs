@@ -83,7 +83,9 @@ async fn paths(
         if rows.is_full(paths_max.max(1)) {
             break Some(path);
         }
-        if let Some(inode) = view.inode(ino).await? {
+        if !nexus_api::proposal_paths::contains(&path)
+            && let Some(inode) = view.inode(ino).await?
+        {
             if inode.record.is_dir() {
                 walk.descend(&path, ino);
             }

@@ -1,5 +1,6 @@
 //! Converts stored records to cells, in the column order of the [tables](nexus_store_api::tables).
 
+use nexus_api::proposal_paths;
 use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_store_api::tables::OPERATIONS;
 use nexus_store_api::{Cell, Edit};
@@ -54,7 +55,10 @@ pub(super) fn metadata(path: &str, key: String, value: &[u8]) -> Vec<Cell> {
 
 pub(super) fn operations(records: Vec<Record>) -> Edit {
     let mut rows = Vec::with_capacity(records.len());
-    for record in records {
+    for mut record in records {
+        record
+            .changes
+            .retain(|change| !proposal_paths::contains(&change.path));
         let whose = cells![
             record.time,
             record.actor,

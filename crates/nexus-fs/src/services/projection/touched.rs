@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use nexus_api::proposal_paths;
 use nexus_kernel::Result;
 
 use crate::cache::CachedInode;
@@ -55,7 +56,7 @@ impl Touched {
         ) {
             self.snapshots.extend(change.subject.clone());
         }
-        if change.kind.leaves_files() {
+        if change.kind.leaves_files() || proposal_paths::contains(&change.path) {
             return;
         }
         self.inodes.insert(change.ino.0);

@@ -63,18 +63,25 @@ impl<'a> LineDiff<'a> {
 
     /// Returns the diff in the format of `diff -u`.
     pub(crate) fn unified(&self, names: [&str; 2]) -> String {
-        named(names, self.hunks(CONTEXT_LINES, write_lines))
+        named(names, self.line_hunks())
+    }
+
+    pub(crate) fn line_hunks(&self) -> String {
+        self.hunks(CONTEXT_LINES, write_lines)
     }
 
     /// Returns the diff in the format of `git diff --word-diff=porcelain`. Each sequence of words
     /// is on its own line, prefixed with `+`, `-` or a space, and `~` marks the end of a line of
     /// the text.
     pub(crate) fn by_words(&self, names: [&str; 2]) -> String {
+        named(names, self.word_hunks())
+    }
+
+    pub(crate) fn word_hunks(&self) -> String {
         let mut pairs_left = PAIRS_MAX;
-        let hunks = self.hunks(CONTEXT_LINES, |text, run| {
+        self.hunks(CONTEXT_LINES, |text, run| {
             words::write_run(text, run, &mut pairs_left);
-        });
-        named(names, hunks)
+        })
     }
 
     /// Formats the hunks. Two changes share a hunk if their context lines touch.

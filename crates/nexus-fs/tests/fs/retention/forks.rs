@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use nexus_api::UpdateFork;
 use nexus_driver_memory::MemoryMetastore;
 use nexus_fs::{
     At, MergeOptions, MoveOptions, NewSnapshot, OpenMode, RemoveOptions, Session, Stores,
@@ -60,6 +61,48 @@ async fn what_a_fork_needs_stays() {
     let blobs = kept.stores.objects.list("b/", None, 100).await.unwrap();
     assert_eq!(blobs.objects.len(), 2);
     assert!(kept.problems().await.is_empty());
+}
+
+/// An update releases the old base, but not the ancestor of a conflict.
+#[tokio::test]
+async fn an_updated_fork_keeps_only_what_it_still_needs() {
+    let kept = Kept::new().await;
+    kept.write("/d/f", "1\n2\n3\n").await;
+    fork(&kept.files, "/d", "/fork").await;
+    for step in ["first", "second", "third"] {
+        kept.write("/d/f", step).await;
+        kept.write("/fork/f", "fork").await;
+        kept.write("/d/other", step).await;
+        let request = nexus_api::ask!(UpdateFork {
+            fork: "/fork".to_owned()
+        });
+        assert_eq!(
+            kept.files
+                .update_fork(request)
+                .await
+                .unwrap()
+                .conflicts
+                .len(),
+            1
+        );
+    }
+    kept.keep("/**", Some(HOUR), Some(1)).await;
+    for is_removed in [false, true] {
+        for path in ["/x", "/y"] {
+            kept.pass(2 * HOUR);
+            kept.write(path, path).await;
+        }
+        kept.files.gc(false).await.unwrap();
+        assert!(kept.problems().await.is_empty());
+        if !is_removed {
+            assert_eq!(text(&kept.files, "/fork/other").await, "third");
+            let merged = kept.files.merge("/fork", MergeOptions::default()).await;
+            assert!(!merged.unwrap().applied);
+            kept.files.remove("/fork", RECURSIVE).await.unwrap();
+            kept.cleared().await;
+        }
+    }
+    assert_eq!(kept.rows("P").await, 0);
 }
 
 /// What left a fork outlives it, and what the fork was made from, with all that it shows.

@@ -9,6 +9,7 @@ use nexus_fs::{
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_service_api::{Action, Authorizer, Context, Principal, PrincipalKind, Target};
 
+use super::blame::{blame, sessions};
 use super::common::{cleared, keep_nothing, operation, refused, remove, rename, snapshot};
 use crate::support::{memory_stores, put, text};
 
@@ -412,4 +413,19 @@ async fn hard_links_that_were_edited_before_their_directory_was_deleted_come_bac
     let restored = user.restore("/team", point, RestoreOptions::default());
     restored.await.unwrap();
     assert_eq!(text(user, "/team/d/b").await, "1");
+}
+
+#[tokio::test]
+async fn blame_ends_where_the_caller_may_not_read() {
+    let Callers { system, user, .. } = &callers().await;
+    put(system, "/private/f", "one\nsecret\n").await;
+    put(system, "/private/f", "one\ntwo\n").await;
+    put(system, "/team/other", "").await;
+    rename(system, "/private/f", "/team/f").await;
+    put(user, "/team/f", "one\ntwo\nthree\n").await;
+    let all = blame(system, "/team/f", None).await;
+    assert_eq!(all.origins.len(), 3);
+    let seen = blame(user, "/team/f", None).await;
+    assert_eq!(sessions(&seen), ["^hidden", "^hidden", ""]);
+    assert!(!format!("{seen:?}").contains("private"), "{seen:?}");
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use nexus_kernel::{Error, Result};
-use nexus_text::{LINE_STEPS_MAX, Merged, as_text, merge_file};
+use nexus_text::{LINE_STEPS_MAX, Merged, merge_bytes};
 
 use super::Sides;
 use crate::git::layout::StateFiles;
-use crate::git::scratch::Git;
+use crate::git::scratch::{Git, as_text};
 
 /// Applies the run's changes to the index of a checkout, which is given in the pinned state, the run, the
 /// real state and the result. If both sides staged a file in ways that cannot be merged, the real version
@@ -91,18 +91,16 @@ fn merge_entries(git: &Git, path: &[u8], entries: [Option<&[u8]>; 3]) -> Result<
     let [Some(base), Some(real), Some(own)] = entries.map(|lines| parse(lines?)) else {
         return Ok(None);
     };
-    let text =
-        |(_, object)| Ok::<_, Error>(as_text(&git.bytes(&["cat-file", "blob", object], b"")?));
-    let texts = text(base)?.zip(text(real)?).zip(text(own)?);
+    let blob = |(_, object)| git.bytes(&["cat-file", "blob", object], b"");
+    let blobs = [blob(base)?, blob(real)?, blob(own)?];
     let name = String::from_utf8_lossy(path);
-    let merged = texts
-        .and_then(|((base, real), own)| merge_file(&name, [&base, &real, &own], LINE_STEPS_MAX));
+    let merged = merge_bytes(&name, blobs.each_ref().map(Vec::as_slice), LINE_STEPS_MAX);
     let Some(Merged::Clean(merged)) = merged else {
         return Ok(None);
     };
     let (mode, object) = (
         if own.0 == base.0 { real.0 } else { own.0 },
-        git.text(&["hash-object", "-w", "--stdin"], &merged)?,
+        as_text(&git.bytes(&["hash-object", "-w", "--stdin"], &merged)?),
     );
     Ok(Some(
         [format!("{mode} {object} 0\t").as_bytes(), path, b"\0"].concat(),

@@ -115,13 +115,17 @@ fn changes(overview: &Overview) -> Value {
 
 /// Joins the diffs of one path.
 fn diff(diffs: &[FileDiff]) -> Value {
-    let hunks: String = diffs.iter().filter_map(|it| it.hunks.as_deref()).collect();
-    let binary = diffs.iter().any(|it| it.hunks.is_none());
-    let (added, removed) = diffs
-        .iter()
-        .filter_map(|it| it.lines)
+    let shown = || diffs.iter().filter_map(FileDiff::shown);
+    let hunks: String = shown().map(|(hunks, _)| hunks).collect();
+    let binary = shown().count() < diffs.len();
+    let (added, removed) = shown()
+        .map(|(_, lines)| lines)
         .fold((0_usize, 0_usize), |sum, it| (sum.0 + it.0, sum.1 + it.1));
     let mut value = json!({"diff": hunks, "binary": binary, "added": added, "removed": removed});
+    let notes = Vec::from_iter(diffs.iter().flat_map(FileDiff::notes));
+    if !notes.is_empty() {
+        value["notes"] = json!(notes);
+    }
     for part in diffs {
         for (name, mode) in [("old_mode", part.old_mode), ("new_mode", part.new_mode)] {
             if let Some(mode) = mode {

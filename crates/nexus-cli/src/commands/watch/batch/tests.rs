@@ -35,6 +35,7 @@ fn record(revision: u64, changes: Vec<Change>) -> Record {
         operation: None,
         about: Vec::new(),
         service_rows: Vec::new(),
+        authors: Vec::new(),
         changes,
     }
 }

@@ -58,6 +58,7 @@ fn has_conflict(plan: &UndoReport, file: &Described) -> bool {
 fn trial_of(undo: &Undo) -> Undo {
     let mut trial = undo.clone();
     (trial.dry_run, trial.allow_job) = (true, false);
+    trial.diff &= undo.dry_run;
     trial
 }
 
@@ -94,7 +95,8 @@ impl Moves {
                         .entry(commit)
                         .or_insert_with(|| (is_old, undo_of(file, revision)));
                     (half.restore_times, half.durability) = (undo.restore_times, undo.durability);
-                    half.on_conflict = undo.on_conflict;
+                    (half.on_conflict, half.dry_run, half.diff) =
+                        (undo.on_conflict, undo.dry_run, undo.diff);
                     half.paths
                         .extend((!is_whole).then(|| file.stay.path.clone()));
                 }

@@ -114,6 +114,7 @@ impl Router {
         }
         let mut undo = undo.clone();
         (undo.dry_run, undo.allow_job, undo.discard) = (true, false, Vec::new());
+        undo.diff = false;
         match self
             .space
             .own()
@@ -188,7 +189,7 @@ impl Router {
         }
         for step in super::steps_of(seen, points) {
             let mut trial = step.undo.clone();
-            (trial.dry_run, trial.allow_job) = (true, false);
+            (trial.dry_run, trial.allow_job, trial.diff) = (true, false, false);
             if done.iter().all(|part| part.step.path() != step.path())
                 && !self
                     .run(&system, &step, trial)
@@ -364,7 +365,7 @@ async fn find_work(
     if done.iter().any(|part| part.step.covers(&point.mount)) {
         return Ok(None);
     }
-    (undo.dry_run, undo.allow_job) = (true, false);
+    (undo.dry_run, undo.allow_job, undo.diff) = (true, false, false);
     let has_work = match point.call(who, undo).await {
         Ok(found) => {
             let has_work = !found.effects.is_empty()

@@ -6,9 +6,9 @@ use std::collections::{HashMap, HashSet};
 use nexus_kernel::{Error, Result};
 
 use super::names::RemovedDirectory;
-use super::new_entry::NewEntry;
+use super::new_entry::{Created, NewEntry};
 use super::places::{Directory, DirectoryRef, Location};
-use super::plan::Plan;
+use super::plan::{Causes, Plan};
 use crate::path::{self, is_within};
 use crate::steps::{Step, is_empty};
 use crate::tx::Tx;
@@ -46,19 +46,20 @@ struct Moves {
     moved: Vec<(String, String)>,
     /// The entries that were moved to a temporary name, by their paths before the merge.
     aside: HashSet<String>,
+    created: Vec<Created>,
 }
 
 impl Plan {
-    /// Applies the whole plan, and returns whether there was anything to do. In-place changes come
-    /// first. Directories are removed once they are empty.
-    pub(super) async fn apply(mut self, tx: &mut Tx<'_>, top: &str) -> Result<bool> {
+    /// Applies the whole plan, and returns whether there was anything to do, and the causes of what was done.
+    /// In-place changes come first. Directories are removed once they are empty.
+    pub(super) async fn apply(mut self, tx: &mut Tx<'_>, top: &str) -> Result<(bool, Causes)> {
         let mut any = !(self.in_place_changes.is_empty()
             && self.placements.is_empty()
             && self.additions.is_empty());
-        for deed in self.in_place_changes {
-            deed.apply(tx).await?;
-        }
         let mut moves = Moves::default();
+        for deed in self.in_place_changes {
+            moves.created.extend(deed.apply(tx).await?);
+        }
         // Separate the directories whose names other entries are waiting for.
         let (wanted, rest): (Vec<RemovedDirectory>, Vec<RemovedDirectory>) =
             { self.emptied.drain(..) }
@@ -66,20 +67,22 @@ impl Plan {
         any |= !wanted.is_empty();
         let left = moves.place_all(tx, self.placements, wanted, top).await?;
         for Addition { at, made } in self.additions {
-            match at {
+            let created = match at {
                 Destination::Path(path) => made.make_with_parents(tx, path).await?,
                 Destination::Location(spot) => {
                     let path = moves
                         .path_of(&spot)
                         .expect("the parent directory has been created");
-                    made.make(tx, path).await?;
+                    made.make(tx, path).await?
                 }
-            }
+            };
+            moves.created.push(created);
         }
         for directory in left.iter().chain(&rest) {
             any |= remove_if_empty(tx, directory.ino, moves.now(&directory.path)).await?;
         }
-        Ok(any)
+        self.causes.of_inodes.extend(moves.created);
+        Ok((any, self.causes))
     }
 }
 
@@ -137,7 +140,7 @@ impl Moves {
         }
         match placement {
             Placement::Make { ino, made, .. } => {
-                made.make(tx, to.clone()).await?;
+                self.created.push(made.make(tx, to.clone()).await?);
                 self.made.insert(ino, to);
             }
             Placement::Move { ref from, .. } => {

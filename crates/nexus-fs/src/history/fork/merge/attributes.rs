@@ -13,6 +13,7 @@ use crate::types::SetAttributes;
 impl Planner<'_, '_> {
     pub(super) fn merge_attributes(
         &mut self,
+        old: u64,
         before: &InodeRecord,
         theirs: &InodeRecord,
         ours: &TargetEntry,
@@ -30,7 +31,8 @@ impl Planner<'_, '_> {
         if changes.iter().all(|(set, _)| set.is_none()) {
             return;
         }
-        let conflicts = changes.iter().any(|(_, conflicts)| *conflicts);
+        let conflicts = changes.iter().any(|(_, conflicts)| *conflicts)
+            || self.sides.has_kept(old, MergeConflictKind::Attributes);
         if conflicts && !self.conflict(MergeConflictKind::Attributes, ours.path.clone()) {
             return;
         }
@@ -54,7 +56,7 @@ impl Planner<'_, '_> {
         ours: &TargetEntry,
     ) -> Result<()> {
         let before = match old {
-            Some(old) => self.sides.before().metadata_of(old).await?,
+            Some(old) => self.sides.before_of(old).metadata_of(old).await?,
             // Both sides created the file.
             None => BTreeMap::new(),
         };
@@ -65,7 +67,8 @@ impl Planner<'_, '_> {
         let own = self.tx.view().metadata_of(ours.ino).await?;
         let keys: BTreeSet<&String> = before.keys().chain(theirs.keys()).collect();
         let mut set = Vec::new();
-        let mut conflicts = false;
+        let mut conflicts =
+            old.is_some_and(|it| self.sides.has_kept(it, MergeConflictKind::Metadata));
         for key in keys {
             let (before, theirs, own) = (before.get(key), theirs.get(key), own.get(key));
             if theirs == before || theirs == own {

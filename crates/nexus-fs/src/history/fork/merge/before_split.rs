@@ -4,7 +4,7 @@ use nexus_kernel::{Kind, Result, Revision};
 use nexus_macros::compile_once;
 
 use super::history::is_collected;
-use super::plan::differences;
+use super::pending::differences;
 use super::sides::Sides;
 use crate::forks::{PartRecord, part_of};
 use crate::history::fork::mounts::SplitOff;

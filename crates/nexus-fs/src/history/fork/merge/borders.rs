@@ -3,6 +3,7 @@
 
 use nexus_kernel::{Error, Result};
 
+use super::pending::is_silent;
 use super::places::name_in_fork;
 use super::sides::Sides;
 use crate::history::diff_tree::{TreeChange, TreeChangeKind};
@@ -62,6 +63,9 @@ impl Sides<'_> {
     ) -> Result<Option<String>> {
         for change in changes {
             self.session.caller.check_may_continue()?;
+            if is_silent(change) {
+                continue;
+            }
             let only_moves = change.kind == TreeChangeKind::Renamed && !change.is_modified();
             let old_path = change.old_path.as_ref().unwrap_or(&change.path);
             for (is_old, path) in [(true, old_path), (false, &change.path)] {
@@ -89,11 +93,15 @@ impl Sides<'_> {
         is_old: bool,
         split: &mut SplitOff<'_>,
     ) -> Result<Destination> {
-        let fork = if is_old { self.before() } else { self.theirs() };
+        let fork = if is_old {
+            self.before_of(ino)
+        } else {
+            self.theirs()
+        };
         let (mut here, mut rest, mut left_as_top) = (ino, String::new(), None);
         let above = loop {
             if (is_old || here != ino)
-                && self.contains(self.history.base, here).await?
+                && self.base_with(here).await?.is_some()
                 && let Some(ours) = self.counterpart(here).await?
             {
                 if let Some((found, _)) = self.view.path_within(ours, self.target.ino).await? {

@@ -28,6 +28,8 @@ pub(super) struct Planner<'p, 'a> {
     pub strategy: MergeStrategy,
     pub resolutions: &'p Resolutions<'p>,
     pub dry_run: bool,
+    /// The size of the merged texts that a dry run has kept.
+    pub kept_bytes: usize,
     pub texts: &'p mut Texts,
     pub plan: Plan,
 }
@@ -67,7 +69,11 @@ impl Planner<'_, '_> {
         }
         let TargetEntry { path, ino, .. } = ours;
         if old.is_dir() {
-            self.plan.going.push(RemovedDirectory { path, ino });
+            self.plan.going.push(RemovedDirectory {
+                path,
+                ino,
+                cause: old.ino.0,
+            });
             return Ok(());
         }
         self.plan.freed.insert(path.clone());
@@ -80,11 +86,15 @@ impl Planner<'_, '_> {
     /// not count.
     pub(super) async fn is_changed(&self, old: &Stat, ours: &TargetEntry) -> Result<bool> {
         let facts = |of: &InodeRecord| (of.etag.clone(), of.special, of.mode, of.uid, of.gid);
-        let before = record_in(self.sides.before(), old).await?;
-        if facts(&before) != facts(&ours.record) {
+        let before = record_in(self.sides.before_of(old.ino.0), old).await?;
+        if facts(&before) != facts(&ours.record) || !self.sides.kept_for(old.ino.0).is_empty() {
             return Ok(true);
         }
-        let before = self.sides.before().metadata_of(old.ino.0).await?;
+        let before = self
+            .sides
+            .before_of(old.ino.0)
+            .metadata_of(old.ino.0)
+            .await?;
         Ok(before != self.tx.view().metadata_of(ours.ino).await?)
     }
 
@@ -92,6 +102,7 @@ impl Planner<'_, '_> {
         let Some(new) = &change.new else {
             return Ok(());
         };
+        self.plan.causes.current = Some(new.ino.0);
         let path = &change.path;
         let Some(spot) = self.spot(self.sides.theirs(), path, new.ino.0).await? else {
             // The parent directory no longer exists in the target.
@@ -238,28 +249,34 @@ impl Planner<'_, '_> {
         (path, old, new): (&str, &Stat, &Stat),
         ours: &TargetEntry,
     ) -> Result<()> {
-        let before = record_in(self.sides.before(), old).await?;
+        let before = record_in(self.sides.before_of(old.ino.0), old).await?;
         let theirs = record_in(self.sides.theirs(), new).await?;
         if theirs.etag != before.etag && theirs.etag != ours.record.etag {
             let ino = new.ino.0;
-            if ours.record.etag == before.etag {
+            let ancestor = Box::pin(self.sides.ancestor(old.ino.0, &before)).await?;
+            let common = ancestor.as_ref().map(|it| &it.etag);
+            if common == Some(&ours.record.etag) {
                 self.take_content(path, ino, &theirs, ours)?;
-            } else {
-                self.merge_content(path, Some(&before), ino, &theirs, ours)
+            } else if common != Some(&theirs.etag) {
+                self.merge_content(path, ancestor.as_ref(), ino, &theirs, ours)
                     .await?;
             }
         }
-        self.merge_attributes(&before, &theirs, ours);
+        self.merge_attributes(old.ino.0, &before, &theirs, ours);
         self.merge_metadata(Some(old.ino.0), new.ino.0, ours).await
     }
 
     pub(super) fn conflict(&mut self, kind: MergeConflictKind, path: String) -> bool {
-        let strategy = match self.resolutions.get(&path).map(|one| one.take) {
+        let strategy = self.strategy_at(&path);
+        self.plan.conflict(strategy, kind, path)
+    }
+
+    pub(super) fn strategy_at(&self, path: &str) -> MergeStrategy {
+        match self.resolutions.get(path).map(|one| one.take) {
             Some(MergeChoice::Into) => MergeStrategy::Ours,
             Some(MergeChoice::Fork) => MergeStrategy::Theirs,
             Some(MergeChoice::Content) | None => self.strategy,
-        };
-        self.plan.conflict(strategy, kind, path)
+        }
     }
 
     /// Finds the entry of the target to which a change of `old` applies. No entry is matched with
@@ -269,6 +286,7 @@ impl Planner<'_, '_> {
         change: &TreeChange,
         old: &Stat,
     ) -> Result<Option<TargetEntry>> {
+        self.plan.causes.current = Some(change.stat().ino.0);
         let Some((path, ino)) = self.candidate(change, old).await? else {
             return Ok(None);
         };
@@ -285,7 +303,9 @@ impl Planner<'_, '_> {
         old: &Stat,
     ) -> Result<Option<(String, u64)>> {
         let path = change.old_path.as_deref().unwrap_or(&change.path);
-        let spot = self.spot(self.sides.before(), path, old.ino.0).await?;
+        let spot = self
+            .spot(self.sides.before_of(old.ino.0), path, old.ino.0)
+            .await?;
         let counterpart = self.sides.counterpart(old.ino.0).await?;
         let named = match spot.and_then(|spot| Some((spot.path(), spot.found?.ino))) {
             Some(named) if Some(named.1) == counterpart => return Ok(Some(named)),
@@ -315,6 +335,7 @@ impl Planner<'_, '_> {
     async fn ours(&mut self, path: String, ino: u64) -> Result<TargetEntry> {
         let record = self.tx.inode(ino).await?.cloned();
         let record = record.ok_or_else(|| unreadable("inode of a name"))?;
+        self.plan.concerns(ino);
         Ok(TargetEntry { path, ino, record })
     }
 

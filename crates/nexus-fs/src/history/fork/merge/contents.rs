@@ -9,21 +9,37 @@ use nexus_kernel::{Durability, Result};
 use super::change::{Planner, TargetEntry};
 use super::in_place::InPlaceAction;
 use super::new_entry::{Source, target_of};
-use super::text::{MERGE_TEXT_BYTES_MAX, Merged, as_text, merge};
+use super::text::{MERGE_TEXT_BYTES_MAX, Merged, merge};
 use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};
-use crate::content::Stored;
+use crate::compute::compute;
+use crate::content::{Placement, Stored};
+use crate::etag::Etag;
+use crate::history::authorship::author;
 use crate::records::InodeRecord;
+use crate::text::encoding::encode_like;
 use crate::types::FileKind;
+
+/// The bytes of merged texts that a dry run keeps in memory, for a review to show.
+const KEPT_BYTES_MAX: usize = 16 << 20;
 
 /// A cache of merged texts, keyed by their paths and the etags of their three inputs, so that a retry
 /// after a lost race does not merge them again. `None` records a conflict.
 #[derive(Default)]
 pub(super) struct Texts(HashMap<(String, [Bytes; 3]), Option<Text>>);
 
+impl Texts {
+    /// Returns the merged texts by their etags.
+    pub(super) fn by_etag(&self) -> HashMap<Vec<u8>, &Stored> {
+        let contents = self.0.values().flatten().map(|text| &*text.content);
+        contents
+            .map(|it| (it.etag.to_bytes()[..].to_vec(), it))
+            .collect()
+    }
+}
+
 #[derive(Clone)]
 struct Text {
-    /// The stored result, or `None` in a dry run.
-    content: Option<Arc<Stored>>,
+    content: Arc<Stored>,
     is_marked: bool,
 }
 
@@ -38,17 +54,32 @@ impl Planner<'_, '_> {
     ) -> Result<()> {
         self.plan.note(MergeChangeKind::Taken, ours.path.clone());
         if theirs.file_kind() == FileKind::Symlink {
-            let leads = InPlaceAction::Relink(target_of(theirs));
+            let leads = InPlaceAction::Relink {
+                target: target_of(theirs),
+                origin: source,
+            };
             self.plan.does(ours.path.clone(), leads);
             return Ok(());
         }
-        self.write(path, source, Stored::shared(theirs)?.into(), ours);
+        self.write(
+            (path, source),
+            Stored::shared(theirs)?.into(),
+            Some(theirs),
+            ours,
+        );
         Ok(())
     }
 
-    fn write(&mut self, path: &str, ino: u64, content: Arc<Stored>, ours: &TargetEntry) {
-        let path = path.to_owned();
-        let source = Source { ino, path };
+    /// Plans writing a content, which keeps the author of `theirs`, or else is the merger's.
+    fn write(
+        &mut self,
+        (path, ino): (&str, u64),
+        content: Arc<Stored>,
+        theirs: Option<&InodeRecord>,
+        ours: &TargetEntry,
+    ) {
+        let (path, author) = (path.to_owned(), theirs.map(|it| author(it).to_owned()));
+        let source = Source { ino, path, author };
         let write = InPlaceAction::Write { content, source };
         self.plan.does(ours.path.clone(), write);
     }
@@ -70,10 +101,11 @@ impl Planner<'_, '_> {
             if let Some(given) = resolution.and_then(|one| one.content.clone()) {
                 self.plan.mark(ours.path.clone());
                 self.plan.note(MergeChangeKind::Merged, ours.path.clone());
+                let replaced = self.text(&ours.record).await?.unwrap_or_default();
+                let given = compute(move || encode_like(&replaced, given)).await?;
+                let given = given.map_err(|error| error.with("path", &ours.path))?;
                 let content = self.stored(given).await?;
-                if let Some(content) = content {
-                    self.write(path, source, content, ours);
-                }
+                self.write((path, source), content, None, ours);
                 return Ok(());
             }
             let kind = match before {
@@ -93,9 +125,7 @@ impl Planner<'_, '_> {
             false => MergeChangeKind::Merged,
         };
         self.plan.note(kind, ours.path.clone());
-        if let Some(content) = text.content {
-            self.write(path, source, content, ours);
-        }
+        self.write((path, source), text.content, Some(theirs), ours);
         Ok(())
     }
 
@@ -128,7 +158,7 @@ impl Planner<'_, '_> {
         };
         let text = match text {
             Some((text, is_marked)) => Some(Text {
-                content: self.stored(text).await?,
+                content: self.stored(text.into()).await?,
                 is_marked,
             }),
             None => None,
@@ -137,14 +167,20 @@ impl Planner<'_, '_> {
         Ok(text)
     }
 
-    async fn stored(&self, text: String) -> Result<Option<Arc<Stored>>> {
-        if self.dry_run {
-            return Ok(None);
-        }
+    /// Stores a text. A dry run only pretends to, and leaves the bytes out once it has kept too many.
+    async fn stored(&mut self, text: Bytes) -> Result<Arc<Stored>> {
         let store = &self.tx.tree().content;
-        // The content must be durable no later than the commit that refers to it.
-        let content = store.store(text.into(), Durability::Sync).await?;
-        Ok(Some(Arc::new(content)))
+        if !self.dry_run {
+            // The content must be durable no later than the commit that refers to it.
+            return Ok(Arc::new(store.store(text, Durability::Sync).await?));
+        }
+        let mut content = store.nothing();
+        (content.etag, content.size) = (Etag::of(store.algorithm(), &text), text.len() as u64);
+        if self.kept_bytes + text.len() <= KEPT_BYTES_MAX {
+            self.kept_bytes += text.len();
+            content.placement = Placement::Inline(text);
+        }
+        Ok(Arc::new(content))
     }
 
     /// Merges the three contents as text. Returns `None` if one of them is not text or is too long,
@@ -155,10 +191,10 @@ impl Planner<'_, '_> {
         before: Option<&InodeRecord>,
         theirs: &InodeRecord,
         ours: &InodeRecord,
-    ) -> Result<Option<Merged>> {
+    ) -> Result<Option<Merged<Vec<u8>>>> {
         let base = match before {
             Some(before) => self.text(before).await?,
-            None => Some(String::new()),
+            None => Some(Bytes::new()),
         };
         let (theirs, ours) = (self.text(theirs).await?, self.text(ours).await?);
         match (base, ours, theirs) {
@@ -167,11 +203,12 @@ impl Planner<'_, '_> {
         }
     }
 
-    async fn text(&self, record: &InodeRecord) -> Result<Option<String>> {
+    /// Returns the content of a file that is small enough to merge.
+    async fn text(&self, record: &InodeRecord) -> Result<Option<Bytes>> {
         if record.file_kind() != FileKind::File || record.size > MERGE_TEXT_BYTES_MAX {
             return Ok(None);
         }
         let bytes = self.tx.tree().content.bytes(record, 0..record.size).await?;
-        Ok(as_text(&bytes))
+        Ok(Some(bytes))
     }
 }

@@ -38,6 +38,9 @@ struct Replacement {
 impl Sides<'_> {
     /// Returns the counterpart of an inode in the fork's base. It may no longer exist.
     pub(super) async fn counterpart(&self, ino: u64) -> Result<Option<u64>> {
+        if let Some(ours) = self.history.counterpart_of(ino) {
+            return Ok(Some(ours));
+        }
         if self.history.merges.is_empty() || ino == self.root() {
             return self.inherited(ino).await;
         }
@@ -49,7 +52,7 @@ impl Sides<'_> {
 
     /// Returns whether the target's inode at `path` is the counterpart of an entry in the fork's base.
     pub(super) async fn is_counterpart(&self, path: &str, ino: u64) -> Result<bool> {
-        if self.heir(ino).await?.is_some() {
+        if self.history.is_counterpart(ino) || self.heir(ino).await?.is_some() {
             return Ok(true);
         }
         match self.was_merged_at_other_path(path, ino).await {
@@ -214,7 +217,7 @@ impl Sides<'_> {
         if let Some((named, _)) = before.dentry(directory, &merge.name).await? {
             let inode = after.inode(previous).await?;
             let is_untouched = inode.is_some_and(|inode| inode.revision < merge.commit);
-            let span = [self.part.since, Revision(merge.commit.0 - 1)];
+            let span = [self.epoch.base, Revision(merge.commit.0 - 1)];
             let saves = Identity::new(self.session)
                 .successors(previous, span)
                 .await?;

@@ -1,6 +1,6 @@
 //! Keeps a merge from combining an SQLite database with a journal from the other side.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use nexus_kernel::Result;
 use nexus_text::sqlite::{LOGS, database_of};
@@ -15,11 +15,11 @@ use crate::view::View;
 
 impl Planner<'_, '_> {
     /// Takes out the changes to each database that has a journal and that both sides have changed.
-    /// Returns their paths in the target.
+    /// Returns their paths in the target, each with the inode of one of its changes.
     pub(super) async fn take_contested_databases(
         &self,
         changes: &mut Vec<TreeChange>,
-    ) -> Result<Vec<String>> {
+    ) -> Result<Vec<(String, u64)>> {
         let may_belong = |it: &&TreeChange| {
             database_of(&it.path) != it.path
                 || it
@@ -27,14 +27,19 @@ impl Planner<'_, '_> {
                     .iter()
                     .any(|new| new.size > 0 && new.size % PAGE_BYTES_MIN == 0)
         };
-        let paths = changes
-            .iter()
-            .filter(may_belong)
-            .map(|it| database_of(&it.path).to_owned());
+        let mut databases = BTreeMap::new();
+        for change in changes.iter().filter(may_belong) {
+            let state = change.old.as_ref().unwrap_or_else(|| change.stat());
+            let own = (self.sides.history.base_of(state.ino.0), change.stat().ino.0);
+            let latest = databases
+                .entry(database_of(&change.path).to_owned())
+                .or_insert(own);
+            *latest = own.max(*latest);
+        }
         let mut contested = Vec::new();
-        for path in BTreeSet::from_iter(paths) {
+        for (path, (base, cause)) in databases {
             let target = self.path_by_name(&path);
-            let base = files(self.sides.before(), &path).await?;
+            let base = files(self.sides.at(base), &path).await?;
             let (theirs, ours) = (
                 files(self.sides.theirs(), &path).await?,
                 files(self.tx.view(), &target).await?,
@@ -52,7 +57,7 @@ impl Planner<'_, '_> {
                 && is_database(self.tx.tree(), database).await?
             {
                 changes.retain(|it| database_of(&it.path) != path);
-                contested.push(target);
+                contested.push((target, cause));
             }
         }
         Ok(contested)

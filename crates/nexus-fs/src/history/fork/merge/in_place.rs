@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_kernel::Result;
 
-use super::new_entry::{NewEntry, NewEntryKind, Source, write};
+use super::new_entry::{Created, NewEntry, NewEntryKind, Source, write};
 use crate::content::Stored;
 use crate::steps::{Step, set_attributes_of, set_metadata_of};
 use crate::tx::Tx;
@@ -27,7 +27,10 @@ pub(super) enum InPlaceAction {
         source: Source,
     },
     /// Changes the target of a symbolic link.
-    Relink(String),
+    Relink {
+        target: String,
+        origin: u64,
+    },
     Remove,
     /// Removes the name, and creates another file or link under it.
     Replace(Box<NewEntry>),
@@ -42,7 +45,7 @@ impl InPlaceChange {
             InPlaceAction::Write { content, source } => {
                 entry.what = NewEntryKind::File { content, source };
             }
-            InPlaceAction::Relink(target) => entry.what = NewEntryKind::Link(target),
+            InPlaceAction::Relink { target, .. } => entry.what = NewEntryKind::Link(target),
             InPlaceAction::SetAttributes(set) => {
                 entry.mode = set.mode.unwrap_or(entry.mode);
                 entry.uid = set.uid.unwrap_or(entry.uid);
@@ -62,16 +65,19 @@ impl InPlaceChange {
         }
     }
 
-    pub(super) async fn apply(self, tx: &mut Tx<'_>) -> Result<()> {
+    /// Applies the change, and returns the entry that replaces the target's, if there is one.
+    pub(super) async fn apply(self, tx: &mut Tx<'_>) -> Result<Option<Created>> {
         let path = self.path;
         match self.act {
             InPlaceAction::Write { content, source } => {
                 let options = WriteOptions::default();
                 write(tx, path, content, options, &source).await?;
             }
-            InPlaceAction::Relink(target) => relink(tx, path, target).await?,
+            InPlaceAction::Relink { target, origin } => {
+                return relink(tx, path, target, origin).await.map(Some);
+            }
             InPlaceAction::Remove => remove(tx, path).await?,
-            InPlaceAction::Replace(entry) => replace(tx, path, *entry).await?,
+            InPlaceAction::Replace(entry) => return replace(tx, path, *entry).await.map(Some),
             InPlaceAction::SetAttributes(set) => {
                 let place = tx.resolve(&path, false).await?;
                 set_attributes_of(tx, &place, &set).await?;
@@ -81,7 +87,7 @@ impl InPlaceChange {
                 set_metadata_of(tx, &place, &set).await?;
             }
         }
-        Ok(())
+        Ok(None)
     }
 }
 
@@ -94,14 +100,14 @@ async fn remove(tx: &mut Tx<'_>, path: String) -> Result<()> {
     step.apply(tx).await.map(drop)
 }
 
-async fn replace(tx: &mut Tx<'_>, path: String, entry: NewEntry) -> Result<()> {
+async fn replace(tx: &mut Tx<'_>, path: String, entry: NewEntry) -> Result<Created> {
     remove(tx, path.clone()).await?;
     entry.make(tx, path).await
 }
 
 /// Replaces a symbolic link with a new one that has the same attributes and metadata, because the
 /// target of a link is immutable.
-async fn relink(tx: &mut Tx<'_>, path: String, target: String) -> Result<()> {
+async fn relink(tx: &mut Tx<'_>, path: String, target: String, origin: u64) -> Result<Created> {
     let before = tx.resolve(&path, false).await?.found()?.ino;
     let mut metadata = BTreeMap::new();
     for key in tx.metadata_keys(before).await?.clone() {
@@ -110,6 +116,7 @@ async fn relink(tx: &mut Tx<'_>, path: String, target: String) -> Result<()> {
     }
     let record = tx.inode_mut(before).await?;
     let entry = NewEntry {
+        origin,
         what: NewEntryKind::Link(target),
         mode: record.mode,
         special: 0,

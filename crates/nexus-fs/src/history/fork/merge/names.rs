@@ -25,6 +25,8 @@ const PAGE: usize = 1_000;
 pub(super) struct RemovedDirectory {
     pub path: String,
     pub ino: u64,
+    /// The directory in the fork.
+    pub cause: u64,
 }
 
 /// A move, made in the fork, of an entry that also exists in the target.
@@ -93,7 +95,9 @@ impl Planner<'_, '_> {
                 lost.push(change);
                 continue;
             };
-            let from = self.spot(self.sides.before(), old_path, old.ino.0).await?;
+            let from = self
+                .spot(self.sides.before_of(old.ino.0), old_path, old.ino.0)
+                .await?;
             let stayed = from.is_some_and(|from| from.path() == ours.path);
             let goes =
                 stayed && ours.record.file_kind() == old.kind && !left_out.contains(&change.path);
@@ -120,6 +124,7 @@ impl Planner<'_, '_> {
         for directory in going {
             self.tx.caller.check_may_continue()?;
             if self.is_emptied(&directory).await? {
+                self.plan.causes.current = Some(directory.cause);
                 self.plan.freed.insert(directory.path.clone());
                 self.plan
                     .note(MergeChangeKind::Removed, directory.path.clone());
@@ -212,6 +217,7 @@ impl Planner<'_, '_> {
 
     async fn moves(&mut self, moves: Vec<Move<'_>>) -> Result<()> {
         for one in in_order(moves) {
+            self.plan.causes.current = Some(one.new.ino.0);
             let Some(to) = &one.to else {
                 self.conflict(MergeConflictKind::Renamed, one.ours.path);
                 continue;
@@ -233,6 +239,7 @@ impl Planner<'_, '_> {
                 to: to.path(),
             };
             self.plan.moved.insert(from.clone(), moved);
+            self.plan.causes.effective.insert(one.new.ino.0);
             self.plan.changes.push(MergeChange {
                 kind: MergeChangeKind::Renamed,
                 path: to.path(),
@@ -245,6 +252,7 @@ impl Planner<'_, '_> {
 
     async fn lost(&mut self, lost: &[&TreeChange]) -> Result<()> {
         for change in lost {
+            self.plan.causes.current = Some(change.stat().ino.0);
             match &change.new {
                 Some(new) if !new.is_dir() => self.add_again(&change.path, new).await?,
                 // The directory's contents no longer exist in the target either.

@@ -7,16 +7,19 @@ use bytes::Bytes;
 use nexus_kernel::Result;
 
 use crate::content::Stored;
+use crate::history::authorship::author;
 use crate::history::lineage::SourceKind;
 use crate::path;
 use crate::records::{InodeRecord, unreadable};
-use crate::steps::{Step, put_metadata};
+use crate::steps::{Step, put_metadata, set_author};
 use crate::tx::Tx;
 use crate::types::{FileKind, MkdirOptions, WriteOptions};
 use crate::view::View;
 
 /// A file, link or directory of the fork, with all its attributes and metadata except its times.
 pub(super) struct NewEntry {
+    /// The inode of the fork that the entry stands for.
+    pub origin: u64,
     pub what: NewEntryKind,
     pub mode: u32,
     pub special: u32,
@@ -34,11 +37,16 @@ pub(super) enum NewEntryKind {
     },
 }
 
+/// The origin of a new entry, and its inode in the target.
+pub(super) type Created = (u64, u64);
+
 /// The file in the fork that a content comes from.
 #[derive(Clone)]
 pub(super) struct Source {
     pub ino: u64,
     pub path: String,
+    /// Who wrote the content, unless the merger did.
+    pub author: Option<String>,
 }
 
 impl NewEntry {
@@ -57,10 +65,12 @@ impl NewEntry {
                 source: Source {
                     ino,
                     path: path.to_owned(),
+                    author: Some(author(record).to_owned()),
                 },
             },
         };
         Ok(Self {
+            origin: ino,
             what,
             mode: record.mode,
             special: record.special,
@@ -71,20 +81,20 @@ impl NewEntry {
     }
 
     /// Creates the entry at a path that is free.
-    pub(super) async fn make(self, tx: &mut Tx<'_>, path: String) -> Result<()> {
+    pub(super) async fn make(self, tx: &mut Tx<'_>, path: String) -> Result<Created> {
         self.make_as(tx, path, false).await
     }
 
     /// Creates the entry and its missing parent directories. A directory may already exist, because
     /// it was created as the parent of another entry.
-    pub(super) async fn make_with_parents(self, tx: &mut Tx<'_>, path: String) -> Result<()> {
+    pub(super) async fn make_with_parents(self, tx: &mut Tx<'_>, path: String) -> Result<Created> {
         if let Some((directory, _)) = path::split(&path) {
             make_directory(tx, directory.to_owned(), true).await?;
         }
         self.make_as(tx, path, true).await
     }
 
-    async fn make_as(self, tx: &mut Tx<'_>, path: String, exist_ok: bool) -> Result<()> {
+    async fn make_as(self, tx: &mut Tx<'_>, path: String, exist_ok: bool) -> Result<Created> {
         let ino = match self.what {
             NewEntryKind::Directory => make_directory(tx, path, exist_ok).await?,
             NewEntryKind::Link(target) => applied(tx, &Step::Symlink { target, path }).await?,
@@ -99,7 +109,7 @@ impl NewEntry {
         for (key, value) in self.metadata {
             put_metadata(tx, ino, &key, Some(value)).await?;
         }
-        Ok(())
+        Ok((self.origin, ino))
     }
 }
 
@@ -129,6 +139,9 @@ pub(super) async fn write(
         source: None,
     };
     let ino = applied(tx, &step).await?;
+    if let Some(author) = &source.author {
+        set_author(tx.inode_mut(ino).await?, author.clone());
+    }
     let source = tx.as_source(SourceKind::Merge, source.ino, &source.path);
     tx.derived(ino, &path, source);
     Ok(ino)

@@ -121,8 +121,8 @@ impl TargetDirectories {
             if let Some(known) = self.known.get(&here) {
                 break known.clone();
             }
-            let is_in_base = sides.contains(sides.history.base, here).await?;
-            if is_in_base
+            let base = sides.base_with(here).await?;
+            if base.is_some()
                 && let Some(counterpart) = sides.counterpart(here).await?
                 && let Some(path) = path_in_target(tx, sides, counterpart).await?
             {
@@ -131,10 +131,7 @@ impl TargetDirectories {
                 self.known.insert(here, found.clone());
                 break found;
             }
-            let fork = match is_in_base {
-                true => sides.before(),
-                false => sides.theirs(),
-            };
+            let fork = sides.at(base.unwrap_or(sides.merged));
             let Some(inode) = fork.inode(here).await?.filter(|_| here != sides.root()) else {
                 break None;
             };

@@ -3,26 +3,23 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use nexus_kernel::{Error, Kind, Result};
-use nexus_service_api::{Action, Context};
+use nexus_service_api::Action;
 
 use super::apply::{Addition, Placement};
 use super::change::{Planner, TargetEntry};
 use super::contents::Texts;
 use super::in_place::{InPlaceAction, InPlaceChange};
 use super::names::{RemovedDirectory, of_kind};
+use super::pending::is_silent;
 use super::places::{TakenNames, TargetDirectories};
 use super::resolutions::Resolutions;
 use super::sides::Sides;
 use super::{
-    MERGE_CHANGES_MAX, MergeChange, MergeChangeKind, MergeConflict, MergeConflictKind,
-    MergeOptions, MergeStrategy,
+    MergeChange, MergeChangeKind, MergeConflict, MergeConflictKind, MergeOptions, MergeStrategy,
 };
-use crate::history::diff_tree::{DiffTreeOptions, TreeChange, TreeChangeKind};
-use crate::path;
-use crate::records::{DentryRecord, kind_code};
-use crate::session::Session;
+use crate::history::diff_tree::{TreeChange, TreeChangeKind};
 use crate::tx::Tx;
-use crate::types::{FileKind, Stat};
+use crate::types::Stat;
 
 /// The planned changes and the conflicts of a merge.
 #[derive(Default)]
@@ -51,6 +48,21 @@ pub(super) struct Plan {
     pub moved: HashMap<String, MovedEntry>,
     /// The paths of the backups that do not get the changes of the other side.
     pub backups: BTreeSet<String>,
+    pub causes: Causes,
+}
+
+/// Tells which change of the fork led to each part of a plan. A cause is the change's inode: the new one if it
+/// has two.
+#[derive(Default)]
+pub(super) struct Causes {
+    /// The cause that is being planned.
+    pub current: Option<u64>,
+    /// Each cause with an inode of the target that it was matched with or, later in the list, that it created.
+    pub of_inodes: Vec<(u64, u64)>,
+    /// The causes of conflicts, by their positions in the plan.
+    pub of_conflicts: HashMap<usize, u64>,
+    /// The causes that change the target.
+    pub effective: HashSet<u64>,
 }
 
 /// An entry that the merge moves in the target.
@@ -63,15 +75,15 @@ pub(super) struct MovedEntry {
 
 impl Plan {
     pub(super) async fn make<'a>(
-        session: &Session,
         tx: &mut Tx<'a>,
         sides: &Sides<'a>,
+        changes: &[TreeChange],
         options: &MergeOptions,
         resolutions: &Resolutions<'_>,
         texts: &mut Texts,
     ) -> Result<Self> {
-        let mut differences = differences(session, sides).await?;
-        sides.check_not_split_off(&differences).await?;
+        let mut differences = changes.to_vec();
+        differences.retain(|it| !is_silent(it));
         let count = differences.len();
         let mut planner = Planner {
             tx,
@@ -80,12 +92,19 @@ impl Plan {
             strategy: options.strategy,
             resolutions,
             dry_run: options.dry_run,
+            kept_bytes: 0,
             texts,
             plan: Self::default(),
         };
         let databases = planner.take_contested_databases(&mut differences).await?;
+        let removed = planner.take_removed_entries(&mut differences).await?;
         planner.names(&differences).await?;
-        for path in databases {
+        for (path, cause) in removed {
+            planner.plan.causes.current = Some(cause);
+            planner.conflict(MergeConflictKind::Removed, path);
+        }
+        for (path, cause) in databases {
+            planner.plan.causes.current = Some(cause);
             // Only keeping the target resolves this, as for a conflict of names.
             planner.conflict(MergeConflictKind::Kind, path);
             if let Some(conflict) = planner.plan.conflicts.last_mut() {
@@ -103,10 +122,6 @@ impl Plan {
         planner.plan.is_idle = count == 0;
         let Planner { tx, plan, .. } = planner;
         if sides.is_partial {
-            let system = Session::new(&session.zone, Context::system());
-            if self::differences(&system, sides).await?.len() != count {
-                return Err(reaches_hidden(sides));
-            }
             plan.check_visible(tx, sides).await?;
         }
         Ok(plan)
@@ -140,7 +155,23 @@ impl Plan {
         self.in_place_changes.push(InPlaceChange { path, act });
     }
 
+    /// Notes that the current cause concerns an inode of the target.
+    pub(super) fn concerns(&mut self, ino: u64) {
+        let cause = self.causes.current;
+        self.causes
+            .of_inodes
+            .extend(cause.map(|cause| (cause, ino)));
+    }
+
+    fn add_conflict(&mut self, conflict: MergeConflict) {
+        if let Some(cause) = self.causes.current {
+            self.causes.of_conflicts.insert(self.conflicts.len(), cause);
+        }
+        self.conflicts.push(conflict);
+    }
+
     pub(super) fn note(&mut self, kind: MergeChangeKind, path: String) {
+        self.causes.effective.extend(self.causes.current);
         self.changes.push(MergeChange {
             kind,
             path,
@@ -150,7 +181,7 @@ impl Plan {
 
     /// Records a content conflict that was resolved with conflict markers or a given text.
     pub(super) fn mark(&mut self, path: String) {
-        self.conflicts.push(MergeConflict {
+        self.add_conflict(MergeConflict {
             kind: MergeConflictKind::Content,
             path,
             resolved: true,
@@ -171,7 +202,7 @@ impl Plan {
             MergeConflictKind::Kind | MergeConflictKind::Renamed => strategy == MergeStrategy::Ours,
             _ => decided,
         };
-        self.conflicts.push(MergeConflict {
+        self.add_conflict(MergeConflict {
             kind,
             path,
             resolved: decidable,
@@ -180,48 +211,9 @@ impl Plan {
     }
 }
 
-fn reaches_hidden(sides: &Sides<'_>) -> Error {
+pub(super) fn reaches_hidden(sides: &Sides<'_>) -> Error {
     Error::denied(
         "this merge would change files that are not shared with you; ask an administrator to merge the fork",
     )
     .with("fork", &sides.fork_path)
-}
-
-/// Removes the changes inside nested run forks, which are private and are not merged with the fork.
-async fn without_run_forks(
-    session: &Session,
-    sides: &Sides<'_>,
-    mut changes: Vec<TreeChange>,
-) -> Result<Vec<TreeChange>> {
-    let mut runs = Vec::new();
-    for change in &changes {
-        if let Some(stat) = change.new.as_ref().or(change.old.as_ref())
-            && stat.ino.0 != sides.root()
-            && session.zone.run_fork_at(stat.ino.0).await?.is_some()
-        {
-            runs.push(change.path.clone());
-        }
-    }
-    changes.retain(|change| !runs.iter().any(|run| path::is_within(&change.path, run)));
-    Ok(changes)
-}
-
-/// Returns the changes in the fork since the base.
-pub(super) async fn differences(session: &Session, sides: &Sides<'_>) -> Result<Vec<TreeChange>> {
-    let fork = DentryRecord::new(sides.root(), kind_code(FileKind::Directory));
-    let place = (&sides.fork_path[..], &sides.fork_chain[..]);
-    let options = DiffTreeOptions { expand: true };
-    let revisions = [sides.history.base, sides.merged];
-    let diff = session
-        .diff_directory(place, fork, revisions, options)
-        .await?;
-    if diff.changes.len() <= MERGE_CHANGES_MAX {
-        let changes = without_run_forks(session, sides, diff.changes).await?;
-        return sides.pair_saves(changes).await;
-    }
-    Err(
-        Error::limit("the fork has too many changes to merge in one commit")
-            .with("changes", diff.changes.len())
-            .with("changes_max", MERGE_CHANGES_MAX),
-    )
 }

@@ -40,7 +40,9 @@ impl Sides<'_> {
             .filter(|it| it.kind == TreeChangeKind::Removed)
         {
             if let Some(old) = change.old.as_ref().filter(is_plain)
-                && let Some((new, true)) = self.saved_as(old.ino.0, self.history.base).await?
+                && let Some((new, true)) = self
+                    .saved_as(old.ino.0, self.history.base_of(old.ino.0))
+                    .await?
             {
                 removed.insert(new, (change.path.clone(), old.clone()));
             }
@@ -82,7 +84,7 @@ impl Planner<'_, '_> {
         ino: u64,
         backup: Option<&str>,
     ) -> Result<Option<(String, u64)>> {
-        let Some((new, is_sure)) = self.sides.saved_as(ino, self.sides.part.since).await? else {
+        let Some((new, is_sure)) = self.sides.saved_as(ino, self.sides.epoch.base).await? else {
             return Ok(None);
         };
         let Some(path) = path_in_target(self.tx, self.sides, new).await? else {
@@ -118,7 +120,7 @@ impl Planner<'_, '_> {
         }
         let saved = self
             .sides
-            .saved_as(old.ino.0, self.sides.history.base)
+            .saved_as(old.ino.0, self.sides.history.base_of(old.ino.0))
             .await?;
         let Some((_, is_sure)) = saved.filter(|(ino, _)| *ino == new.ino.0) else {
             return Ok(false);
@@ -129,6 +131,7 @@ impl Planner<'_, '_> {
             return Ok(false);
         }
         self.plan.backups.insert(to);
+        self.plan.concerns(ours.ino);
         let made = self.merged_copy((path, &old, new), &ours).await?;
         let at = Destination::Location(at.clone());
         self.plan.additions.push(Addition { at, made });
@@ -142,6 +145,7 @@ impl Planner<'_, '_> {
         ours: &TargetEntry,
     ) -> Result<NewEntry> {
         let mut copy = NewEntry::of(self.tx.view(), &ours.path, ours.ino, &ours.record).await?;
+        copy.origin = change.2.ino.0;
         let (planned, noted) = (self.plan.in_place_changes.len(), self.plan.changes.len());
         self.merge_in_place(change, ours).await?;
         for change in self.plan.in_place_changes.drain(planned..) {

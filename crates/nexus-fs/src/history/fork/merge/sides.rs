@@ -8,8 +8,11 @@ use nexus_service_api::Action;
 use nexus_service_api::helpers::is_permitted;
 
 use super::history::{MergeHistory, Outcome};
+use super::kept::KeptConflicts;
+use super::pending::changes_since;
 use crate::caller::{ContentRead, ReadKind};
-use crate::forks::{Part, part_of};
+use crate::forks::pins::TakenInode;
+use crate::forks::{Baseline, Epoch, Part, part_of};
 use crate::history::fork::mounts::SplitOff;
 use crate::history::log::MERGE;
 use crate::resolve::ResolvedPath;
@@ -25,7 +28,7 @@ pub(super) struct Target {
     pub path: String,
     pub ino: u64,
     /// The inodes along the target's path.
-    chain: Vec<u64>,
+    pub chain: Vec<u64>,
     /// The target's part, if the target is another fork of the same origin.
     pub sibling: Option<Arc<Part>>,
     /// Whether the caller may write to the directory itself, which only a subfork does not require.
@@ -38,7 +41,10 @@ pub(super) struct Sides<'a> {
     pub fork_path: String,
     /// The inodes along the fork's path.
     pub fork_chain: Vec<u64>,
+    /// The fork's epoch at `merged`.
+    pub epoch: Epoch,
     pub history: MergeHistory,
+    pub kept: KeptConflicts,
     /// The revision of the fork that is being merged.
     pub merged: Revision,
     pub target: Target,
@@ -78,13 +84,27 @@ impl<'a> Sides<'a> {
             Err(error) if may_be_partial && error.kind() == Kind::PermissionDenied => true,
             permitted => permitted.map(|()| !target.is_writable)?,
         };
-        let view = tx.view();
+        let (view, tree) = (tx.view(), tx.tree());
+        let (epoch, history, kept, merged) = loop {
+            let epoch = tree.epoch(&part, None).await?;
+            let history = MergeHistory::read(view, &part, epoch, target.ino).await?;
+            let kept = match epoch.since == part.since {
+                true => KeptConflicts::default(),
+                false => Box::pin(KeptConflicts::read(view, &part)).await?,
+            };
+            let merged = tree.revision_to_read().await?;
+            if tree.epoch(&part, None).await? == epoch {
+                break (epoch, history, kept, merged);
+            }
+        };
         Ok(Self {
             session,
             fork_chain: place.chain.to_vec(),
             fork_path: place.path.into_owned(),
-            history: MergeHistory::read(view, &part, target.ino).await?,
-            merged: tx.tree().revision_to_read().await?,
+            epoch,
+            history,
+            kept,
+            merged,
             target,
             is_partial,
             view,
@@ -101,9 +121,18 @@ impl<'a> Sides<'a> {
         self.session.caller.admit_read(read).await
     }
 
-    /// Returns a view of the fork as it was when it was created or last merged.
-    pub(super) fn before(&self) -> View<'a> {
-        self.at(self.history.base)
+    /// Returns a view of the fork as it was when it was created, or when this inode was last merged.
+    pub(super) fn before_of(&self, ino: u64) -> View<'a> {
+        self.at(self.history.base_of(ino))
+    }
+
+    /// Returns the inode's own base if it was in the fork then, or else the fork's base if it was in that.
+    pub(super) async fn base_with(&self, ino: u64) -> Result<Option<Revision>> {
+        let (own, common) = (self.history.base_of(ino), self.history.base);
+        if own != common && self.contains(own, ino).await? {
+            return Ok(Some(own));
+        }
+        Ok(self.contains(common, ino).await?.then_some(common))
     }
 
     /// Returns a view of the fork at the revision being merged.
@@ -111,11 +140,22 @@ impl<'a> Sides<'a> {
         self.at(self.merged)
     }
 
+    /// Returns a view of a revision. An update has replaced every earlier base with what the fork inherits.
     pub(super) fn at(&self, revision: Revision) -> View<'a> {
+        let baseline = self.is_before_update(revision).then_some(Baseline {
+            fork: self.part.fork(),
+            epoch: self.epoch,
+        });
         View {
-            at: Some(revision),
+            at: Some(baseline.map_or(revision, |_| self.merged)),
+            baseline,
             ..self.view
         }
+    }
+
+    /// Returns whether the fork has been updated since a revision.
+    pub(super) fn is_before_update(&self, revision: Revision) -> bool {
+        self.part.since < self.epoch.since && revision < self.epoch.since
     }
 
     pub(super) fn root(&self) -> u64 {
@@ -134,9 +174,24 @@ impl<'a> Sides<'a> {
         Ok(path.is_some())
     }
 
-    /// Records the commit as a merge, in the operation log and in the fork's history of merges.
-    pub(super) async fn note_merge(&self, tx: &mut Tx<'_>, outcome: Outcome) -> Result<()> {
-        self.history.append(tx, self.merged, outcome).await?;
+    /// Records the commit as a merge of the whole fork, or only of the inodes in `taken`.
+    pub(super) async fn note_merge(
+        &self,
+        tx: &mut Tx<'_>,
+        outcome: Outcome,
+        taken: Option<Vec<TakenInode>>,
+    ) -> Result<()> {
+        if let Some(taken) = taken {
+            // Each base costs a comparison, so partial merges of an unchanged fork share one.
+            let last = self.history.bases().pop_last().unwrap_or(self.history.base);
+            let is_unchanged = changes_since(self.session, self, last).await?.is_empty();
+            let merged = if is_unchanged { last } else { self.merged };
+            self.history
+                .append_partial(tx, merged, outcome, taken)
+                .await?;
+        } else {
+            self.history.append(tx, self.merged, outcome).await?;
+        }
         tx.as_operation(MERGE, vec![self.history.base.0, self.merged.0]);
         tx.explain_too_large(
             "the changes are too large to merge in one commit; merge more often, with \
@@ -147,7 +202,7 @@ impl<'a> Sides<'a> {
 }
 
 /// Returns the fork whose root directory is at `place`.
-async fn root_of(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<Arc<Part>> {
+pub(super) async fn root_of(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<Arc<Part>> {
     let ino = place.found()?.ino;
     let part = tx.tree().part(part_of(ino)).await?;
     part.filter(|part| part.root() == ino).ok_or_else(|| {

@@ -4,6 +4,7 @@
 use nexus_text::diff_lines;
 
 use super::ended;
+use crate::history::line_tags::carry;
 
 /// A changing text and, for each of its lines, the number of our changes that preceded the line.
 pub(in super::super) struct Ages {
@@ -26,13 +27,7 @@ impl Ages {
     /// Advances to the text `new`, which was written after `changes` of our changes.
     pub(in super::super) fn follow(&mut self, new: &str, changes: usize) {
         let new = ended(new).into_owned();
-        let (mut since, mut at) = (Vec::new(), 0);
-        for change in diff_lines(&self.text, &new) {
-            since.extend_from_slice(&self.since[at..change.old.start]);
-            since.extend(change.new.map(|_| changes));
-            at = change.old.end;
-        }
-        since.extend_from_slice(&self.since[at..]);
+        let since = carry(&self.since, &diff_lines(&self.text, &new), changes);
         *self = Self { text: new, since };
     }
 

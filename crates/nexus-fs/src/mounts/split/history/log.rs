@@ -165,7 +165,8 @@ impl History {
     }
 
     async fn write_record(&mut self, revision: Revision, mut record: LogRecord) -> Result<()> {
-        for actor in record.on_behalf_of.iter_mut().chain([&mut record.actor]) {
+        let others = record.on_behalf_of.iter_mut().chain(&mut record.authors);
+        for actor in others.chain([&mut record.actor]) {
             *actor = (self.rename)(actor);
         }
         let index = record.session.as_deref().map(keys::session_log);

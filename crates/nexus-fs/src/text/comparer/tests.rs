@@ -1,20 +1,10 @@
 use bytes::Bytes;
 
-use super::{BinaryDiff, DiffMode, FileDiff};
+use super::{BinaryDiff, DiffMode, FileDiff, of_bytes};
 
 fn diff(old: impl Into<Bytes>, new: impl Into<Bytes>, mode: DiffMode) -> FileDiff {
-    let mut diff = FileDiff {
-        old: None,
-        new: None,
-        differs: true,
-        text: String::new(),
-        added: 0,
-        removed: 0,
-        binary: None,
-    };
     let names = ["old".to_owned(), "new".to_owned()];
-    diff.tell(&[old.into(), new.into()], &names, mode);
-    diff
+    of_bytes(&[old.into(), new.into()], &names, mode)
 }
 
 /// A word diff separates changed words from their context, and both texts can be rebuilt from it.

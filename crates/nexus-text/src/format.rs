@@ -6,10 +6,11 @@ use memchr::memmem::find;
 pub const HEAD_BYTES: usize = 8 << 10;
 /// The signature of the container format that Office used until 2003, and still uses for encrypted
 /// files.
-pub(crate) const COMPOUND_FILE: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
+pub const COMPOUND_FILE: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
 /// The first bytes of the main streams of Word, Excel and PowerPoint in that container.
 const OFFICE_STREAMS: [&[u8]; 3] = [b"\xec\xa5", b"\x09\x08\x10\0", b"\x0f\0\xe8\x03"];
-pub(crate) const RTF: &[u8] = br"{\rtf";
+/// The first bytes of an RTF document.
+pub const RTF: &[u8] = br"{\rtf";
 /// Strings that identify an Office, OpenDocument or EPUB file. One of them appears near the start
 /// of the ZIP archive.
 const OFFICE_ENTRIES: [&str; 5] = [
@@ -111,7 +112,7 @@ impl Format {
         {
             return Some(Self::Office);
         }
-        if !crate::decode::is_text(head) {
+        if !crate::encoding::detect::is_text(head) {
             // Keep the format that the name suggests, so that its parser reports what is wrong with
             // the file.
             return matches!(named, Self::Pdf | Self::Office).then_some(named);

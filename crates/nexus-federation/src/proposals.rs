@@ -1,0 +1,251 @@
+//! Proposals: the private forks that take the changes of keys that can only propose.
+//!
+//! This module opens and closes them. `serving` leads a key's requests into its fork, and `following`
+//! keeps that fork up to date. `waiting`, `reviewing` and `deciding` are the stages of its review, for
+//! which `survey` finds the changes and `records` stores the state.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_api::proposal_paths::fork_path;
+use nexus_api::{MakeFork, Merge, ask};
+use nexus_fs::{At, Ino};
+use nexus_kernel::{Kind, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::helpers::none_if;
+use nexus_service_api::{Context, Principal, Service, Settings};
+use nexus_services::register::{Register, Registered};
+use nexus_services::task::run_to_completion;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
+
+use crate::mounts::router::Router;
+use crate::site::Site;
+
+mod borders;
+mod deciding;
+mod following;
+mod records;
+mod reviewing;
+mod serving;
+mod survey;
+mod waiting;
+
+/// An empty proposal is closed after this long without a request. It must outlast the pauses of an upload.
+const IDLE_MAX: Duration = Duration::from_secs(3600);
+/// A mount or a watch uses its proposal more often than this.
+pub(crate) const IN_USE: Duration = Duration::from_secs(90);
+
+/// A proposal that has a fork. Its row is named by its id, which is that of its key.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct ProposalRecord {
+    /// The principal whose request opened it, as `kind:id`.
+    pub author: String,
+    /// The principal that the author has its rights from, if its key is a delegated one.
+    pub delegator: Option<String>,
+    /// When it was opened, in nanoseconds.
+    pub created: i64,
+}
+
+impl Registered for ProposalRecord {
+    const SERVICE: Service = Service {
+        name: "proposals",
+        secret: false,
+    };
+    const NOUN: &'static str = "proposal";
+}
+
+/// The proposals of a zone.
+pub(crate) struct Proposals {
+    pub records: Register<ProposalRecord>,
+    reviews: Register<records::Review>,
+    live: Mutex<HashMap<String, Arc<Live>>>,
+}
+
+/// What is known of a proposal only in memory.
+struct Live {
+    /// Held while the proposal is opened, closed or decided.
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// When it was last used, and its top directory if its fork is known to be complete.
+    state: Mutex<(Instant, Option<Ino>)>,
+    activity: waiting::Activity,
+}
+
+impl Live {
+    /// Puts off the closing of the proposal, and returns its top directory.
+    fn touch(&self) -> Option<Ino> {
+        let mut state = self.state.lock();
+        state.0 = Instant::now();
+        state.1
+    }
+
+    /// Makes further requests wait for the turn, if there has been none for so long.
+    fn retire(&self, idle: Duration) -> bool {
+        let mut state = self.state.lock();
+        let is_idle = state.0.elapsed() >= idle;
+        state.1 = state.1.filter(|_| !is_idle);
+        is_idle
+    }
+}
+
+impl Proposals {
+    pub(crate) async fn open(settings: &dyn Settings) -> Result<Self> {
+        Ok(Self {
+            records: Register::open(settings).await?,
+            reviews: Register::open(settings).await?,
+            live: Mutex::default(),
+        })
+    }
+
+    fn live(&self, id: &str) -> Arc<Live> {
+        let mut all = self.live.lock();
+        if let Some(live) = all.get(id) {
+            return Arc::clone(live);
+        }
+        let live = Arc::new(Live {
+            turn: Arc::default(),
+            state: Mutex::new((Instant::now(), None)),
+            activity: waiting::Activity::default(),
+        });
+        all.insert(id.to_owned(), Arc::clone(&live));
+        live
+    }
+
+    /// Frees the memory of the closed proposals that no request is about to open.
+    fn forget_closed(&self) {
+        let records = self.records.all();
+        let mut all = self.live.lock();
+        all.retain(|id, live| records.contains_key(id) || Arc::strong_count(live) > 1);
+    }
+}
+
+#[compile_once]
+impl Site {
+    /// Returns the context with which a caller sees a proposal at the path of its fork.
+    pub(crate) fn entering(who: &Context, id: &str) -> Context {
+        Context {
+            principal: Arc::new(Principal::clone(&who.principal).entering_proposal(id)),
+            ..who.clone()
+        }
+    }
+
+    /// Keeps a proposal from being opened, closed or decided by anybody else.
+    pub(crate) async fn hold_proposal(&self, id: &str) -> OwnedMutexGuard<()> {
+        let turn = Arc::clone(&self.state.proposals.live(id).turn);
+        turn.lock_owned().await
+    }
+
+    /// Returns the top directory of a fork, if it exists.
+    async fn top_of_fork(&self, path: &str) -> Result<Option<Ino>> {
+        let system = self.state.files(&Context::system());
+        let found = none_if(Kind::NotFound, system.lstat(path, At::Latest).await)?;
+        Ok(found.map(|stat| stat.ino))
+    }
+
+    /// Returns the top directory of the caller's proposal. If it has none, `opens` creates it.
+    async fn use_proposal(&self, who: &Context, id: &str, opens: bool) -> Result<Option<Ino>> {
+        let proposals = &self.state.proposals;
+        let exists = proposals.records.get(id).is_some();
+        if !exists && (!opens || self.state.is_read_only) {
+            return Ok(None);
+        }
+        if self.state.is_read_only {
+            return self.top_of_fork(&fork_path(id)).await;
+        }
+        if let Some(top) = proposals.live(id).touch() {
+            return Ok(Some(top));
+        }
+        let (site, who, id) = (self.clone(), who.clone(), id.to_owned());
+        run_to_completion(async move { site.open_proposal(&who, &id).await }).await
+    }
+
+    /// Creates the fork and then the record, so a fork without a record is incomplete and was never used.
+    async fn open_proposal(&self, who: &Context, id: &str) -> Result<Option<Ino>> {
+        let (state, system, path) = (&self.state, Context::system(), fork_path(id));
+        let live = state.proposals.live(id);
+        let _turn = self.hold_proposal(id).await;
+        let is_recorded = state.proposals.records.get(id).is_some();
+        let mut top = self.top_of_fork(&path).await?;
+        if !is_recorded && top.take().is_some() {
+            state.remove_fork(&path).await?;
+        }
+        if top.is_none() {
+            let fork = ask!(MakeFork {
+                from: "/".to_owned(),
+                to: path.clone()
+            });
+            Box::pin(self.fork_with_subzones(&system, fork)).await?;
+            top = self.top_of_fork(&path).await?;
+        }
+        if !is_recorded {
+            let delegation = state.keys.delegation(&who.principal);
+            let record = ProposalRecord {
+                author: who.principal.actor(),
+                delegator: delegation.map(|chain| chain.from.actor()),
+                created: state.clock.now().0,
+            };
+            state
+                .proposals
+                .records
+                .put(&system, id, || Ok(record))
+                .await?;
+        }
+        *live.state.lock() = (Instant::now(), top);
+        Ok(top)
+    }
+
+    /// Returns whether a proposal has nothing to merge.
+    pub(crate) async fn proposal_is_empty(&self, id: &str) -> Result<bool> {
+        if self.top_of_fork(&fork_path(id)).await?.is_none() {
+            return Ok(true);
+        }
+        let (router, system) = (Router::new(Arc::new(self.clone())), Context::system());
+        let merge = ask!(Merge {
+            fork: fork_path(id),
+            dry_run: true
+        });
+        match router.call(&system, merge).await {
+            Ok(plan) => Ok(plan.changes.is_empty() && plan.conflicts.is_empty()),
+            Err(error) if error.kind() == Kind::LimitExceeded => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Closes the empty proposals that are no longer used, which frees the history that they pin.
+    pub(crate) async fn sweep_proposals(&self) {
+        Box::pin(self.announce_missed()).await;
+        if let Err(error) = Box::pin(self.close_idle_proposals(IDLE_MAX)).await {
+            tracing::warn!(zone = self.state.name, %error, "cannot close an unused proposal; will retry");
+        }
+    }
+
+    /// Closes the empty proposals that have had no request for so long.
+    pub(crate) async fn close_idle_proposals(&self, idle: Duration) -> Result<()> {
+        let (state, system) = (&self.state, Context::system());
+        if state.is_read_only {
+            return Ok(());
+        }
+        let records = state.proposals.records.all();
+        for id in records.keys() {
+            let _turn = self.hold_proposal(id).await;
+            let live = state.proposals.live(id);
+            if !live.retire(idle) {
+                continue;
+            }
+            // One that stays open is not examined again at each sweep.
+            live.touch();
+            if self.proposal_is_empty(id).await? {
+                state.remove_fork(&fork_path(id)).await?;
+                state.proposals.records.remove(&system, id).await?;
+                if state.zone.mount_points().take_removal() {
+                    self.release_removed_mounts().await;
+                }
+            }
+        }
+        state.proposals.forget_closed();
+        Ok(())
+    }
+}

@@ -1,0 +1,28 @@
+//! Tests a FUSE mount whose key can only propose.
+
+use nexus_tests::{Home, Polling, sh};
+
+use super::remote::Remote;
+use crate::proposing::proposing_key;
+use crate::sharing::ok;
+
+#[test]
+fn a_mount_shows_its_proposal_and_follows_the_shared_tree() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+    ok(&admin, "write -p /p/ours one");
+    ok(&admin, "write /p/theirs one");
+    let mounted = Remote::mount(node.cli_with(&secret));
+    let work = "echo two > p/ours && mkdir d && echo new > d/f && cat p/theirs && ls";
+    assert_eq!(sh(mounted.root(), work), "one\nd\np");
+    assert_eq!(ok(&node.cli_with(&secret), "cat /d/f"), "new");
+    assert_eq!(ok(&admin, "cat /p/ours"), "one");
+    assert_eq!(ok(&admin, "ls /"), "p/");
+
+    ok(&admin, "write /p/theirs longer");
+    Polling::by_process().until("the mount shows the new size", || {
+        sh(mounted.root(), "stat -c %s p/theirs") == "6"
+    });
+    assert_eq!(sh(mounted.root(), "cat p/ours p/theirs"), "two\nlonger");
+}
