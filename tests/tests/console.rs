@@ -146,3 +146,8 @@ fn people_sign_in_at_a_provider() {
     });
     run(script("provider").env("LINK", link));
 }
+
+#[test]
+fn an_oauth_grant_can_be_limited_to_proposing() {
+    run(&mut script("oauth-proposing"));
+}

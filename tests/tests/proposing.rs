@@ -30,7 +30,7 @@ fn tree(cli: &Cli) -> String {
 
 const START: &str = "write -p /co/a/f one; write /co/a/old old; write /co/g one; write /top top";
 const WORK: &str = "write /co/a/f two; write -p /co/new/n new; mv /co/g /co/h; rm /co/a/old; \
-    cp /top /co/a/copy; ln -s /co/a/f /link";
+    cp nx:/top nx:/co/a/copy; ln -s /co/a/f /link";
 
 /// The oracle is a second node, on which the same commands take effect at once.
 #[test]

@@ -70,6 +70,7 @@ fn only_what_was_shown_is_accepted_and_it_keeps_its_author() {
             &ok(&ann, &show),
             &["modified", "/p/a/f", "/p/b/g", "-one", "+two"],
         );
+        assert!(!ok(&ann, &show).contains("@root"));
         ok(&agent, "write /p/b/g sneaked");
         refused(&ann, &accept, "/p/b/g");
         refused(&ann, &format!("{accept} /p/c"), "changes nothing");
@@ -454,4 +455,64 @@ fn an_erasure_reaches_the_titles_and_comments_about_its_path() {
         &["accepted by", "unrelated"],
     );
     assert_nowhere(&home, MARKER);
+}
+
+#[test]
+fn a_proposal_that_does_not_fit_into_one_commit_can_be_dropped() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+    let (agent, http) = (node.cli_with(&secret), node.http().with_key(&secret));
+    all(&admin, "write -p /co/f one; zones split /co");
+    ok(&agent, "write /co/f two");
+    let id = id_of(&agent);
+    for batch in 0..5 {
+        let steps = (0..5_000).map(|file| {
+            let path = format!("/modules/{batch}/{file}");
+            json!({"op": "write", "path": path, "parents": true, "content": ""})
+        });
+        let request = json!({"steps": Vec::from_iter(steps)});
+        assert_eq!(http.post("/api/v2/batch", &request).status, 200);
+    }
+
+    ok(&admin, &format!("proposals reject {id} --force"));
+    assert_eq!(
+        [ok(&agent, "ls /"), ok(&agent, "cat /co/f")],
+        ["co/", "one"]
+    );
+    assert_eq!(own(&agent)["decisions"][0]["verdict"], "rejected");
+    assert_eq!(ok(&admin, "proposals"), "");
+
+    ok(&agent, "write /co/f three");
+    all(
+        &admin,
+        &format!("proposals show {id}; proposals accept {id}"),
+    );
+    assert_eq!(ok(&admin, "cat /co/f"), "three");
+}
+
+#[test]
+fn any_single_change_puts_an_empty_proposal_on_the_list() {
+    for splits in ["sync", "zones split /co"] {
+        let home = Home::new();
+        let node = home.start();
+        let (admin, agent) = (node.cli(), node.cli_with(&proposing_key(&node, "coder")));
+        all(&admin, &format!("write -p /co/d/f one; {splits}"));
+        for change in [
+            "write /co/d/f two",
+            "chmod 700 /co/d",
+            "tag add /co/d draft",
+            "mkdir /co/new",
+            "rm /co/d/f",
+        ] {
+            ok(&agent, change);
+            let id = id_of(&agent);
+            assert_has(&ok(&admin, "proposals"), &[&id, "1 change"]);
+            all(
+                &admin,
+                &format!("proposals show {id}; proposals accept {id}"),
+            );
+            assert_eq!(ok(&admin, "proposals"), "", "{change}");
+        }
+    }
 }

@@ -112,8 +112,8 @@ fn a_fork_starts_from_a_snapshot_and_is_updated_in_all_its_zones() {
     let home = Home::new();
     let node = home.start();
     let cli = node.cli();
-    let start = "write -p /p/a one; write -p /p/sub/b one; snapshot create /p v1; write /p/a two; \
-        fork /p /old --at v1";
+    let start = "write -p /p/a one; write -p /p/sub/b one; snapshot create /p release; write /p/a two; \
+        fork /p /old --at release";
     start.split("; ").for_each(|line| _ = ok(&cli, line));
     assert_eq!(ok(&cli, "cat /old/a"), "one");
     assert!(ok(&cli, "update /old").contains("updated /old"));

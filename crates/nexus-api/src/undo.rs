@@ -164,7 +164,7 @@ pub struct UndoRemainder {
     /// Where the work is. Absent if the caller may not see the path.
     pub path: Option<String>,
     /// The cause, for programs: `hidden`, `outside_path`, `moved_lines`, `merged`, `repository`,
-    /// `deleted`, `name_taken`, `zone` or `more`. Later releases may add causes.
+    /// `deleted`, `name_taken`, `updated`, `zone` or `more`. Later releases may add causes.
     pub cause: String,
     /// Why the work remains, and what to do about it.
     pub message: String,

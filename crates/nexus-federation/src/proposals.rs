@@ -24,6 +24,8 @@ use tokio::time::Instant;
 
 use crate::mounts::router::Router;
 use crate::site::Site;
+use crate::transport::calls::Call;
+use crate::transport::messages::ForkCall;
 
 mod borders;
 mod deciding;
@@ -31,6 +33,7 @@ mod following;
 mod records;
 mod reviewing;
 mod serving;
+mod stalls;
 mod survey;
 mod waiting;
 
@@ -63,6 +66,7 @@ pub(crate) struct Proposals {
     pub records: Register<ProposalRecord>,
     reviews: Register<records::Review>,
     live: Mutex<HashMap<String, Arc<Live>>>,
+    stalls: stalls::Stalls,
 }
 
 /// What is known of a proposal only in memory.
@@ -97,6 +101,7 @@ impl Proposals {
             records: Register::open(settings).await?,
             reviews: Register::open(settings).await?,
             live: Mutex::default(),
+            stalls: stalls::Stalls::default(),
         })
     }
 
@@ -173,12 +178,7 @@ impl Site {
             state.remove_fork(&path).await?;
         }
         if top.is_none() {
-            let fork = ask!(MakeFork {
-                from: "/".to_owned(),
-                to: path.clone()
-            });
-            Box::pin(self.fork_with_subzones(&system, fork)).await?;
-            top = self.top_of_fork(&path).await?;
+            top = self.fork_root(&path).await?;
         }
         if !is_recorded {
             let delegation = state.keys.delegation(&who.principal);
@@ -195,6 +195,54 @@ impl Site {
         }
         *live.state.lock() = (Instant::now(), top);
         Ok(top)
+    }
+
+    /// Forks the zone's root, and returns the fork's top directory.
+    async fn fork_root(&self, path: &str) -> Result<Option<Ino>> {
+        let fork = ask!(MakeFork {
+            from: "/".to_owned(),
+            to: path.to_owned()
+        });
+        Box::pin(self.fork_with_subzones(&Context::system(), fork)).await?;
+        self.top_of_fork(path).await
+    }
+
+    /// Gives a proposal a new, empty fork. The caller [holds](Self::hold_proposal) the proposal, and has paused
+    /// its author. After a failure, the key's next request creates the fork if it is missing.
+    async fn replace_fork(&self, id: &str) -> Result<()> {
+        let (live, path) = (self.state.proposals.live(id), fork_path(id));
+        live.retire(Duration::ZERO);
+        self.state.remove_fork(&path).await?;
+        if self.state.zone.mount_points().take_removal() {
+            self.release_removed_mounts().await;
+        }
+        let top = self.fork_root(&path).await?;
+        *live.state.lock() = (Instant::now(), top);
+        Ok(())
+    }
+
+    /// Returns `true` only if a fork and its subforks have nothing to merge. It plans no merge, so it does not
+    /// recognise every such fork.
+    pub(crate) async fn is_unchanged(&self, path: &str) -> Result<bool> {
+        let Some(top) = self.top_of_fork(path).await? else {
+            return Ok(true);
+        };
+        let files = self.state.files(&Context::system());
+        if !files.is_fork_unchanged(top).await? {
+            return Ok(false);
+        }
+        for point in files.mounts_to_fork(path).await? {
+            let subfork = self.state.mount(point.ino.0).filter(|it| it.is_subfork());
+            let Some((zone, id)) = subfork.and_then(|it| Some((it.label()?, it.reference.clone())))
+            else {
+                return Ok(false);
+            };
+            let call = Call::Fork(ForkCall::IsUnchanged(id));
+            if self.try_call::<bool>(&zone, call).await? != Some(true) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Returns whether a proposal has nothing to merge.

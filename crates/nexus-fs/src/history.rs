@@ -14,6 +14,7 @@ pub(crate) mod lineage;
 pub(crate) mod log;
 pub(crate) mod override_access;
 pub(crate) mod snapshots;
+pub(crate) mod unchanged_forks;
 pub(crate) mod undo;
 pub(crate) mod versions;
 pub(crate) mod workspaces;

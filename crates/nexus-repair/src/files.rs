@@ -223,9 +223,10 @@ impl Contents<'_, '_> {
     fn earlier_version(&self, ino: u64, lost: &InodeRecord) -> Result<Option<InodeRecord>> {
         let work = self.work;
         let replaced = lost.follows.map(|replaced| (replaced.ino, work.now));
-        let original = work
-            .origin_of(ino)?
-            .map(|(fork, source)| (source, Revision(fork.base + 1)));
+        let original = match work.origin_of(ino)? {
+            Some((fork, source)) => Some((source, work.base_at(&fork, work.now)?.next())),
+            None => None,
+        };
         for (ino, before) in [Some((ino, work.now)), replaced, original]
             .into_iter()
             .flatten()

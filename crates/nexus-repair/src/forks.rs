@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Result, Revision};
-use nexus_tree::forks::epochs::UpdateRecord;
+use nexus_tree::forks::epochs::{SpanRecord, UpdateRecord};
 use nexus_tree::forks::{PartRecord, in_part, is_forked, part_of};
 use nexus_tree::keys;
 use nexus_tree::path::DEPTH_MAX;
@@ -50,7 +50,7 @@ impl Work<'_> {
     }
 
     /// Returns the revision from which a fork inherits at `at`.
-    fn base_at(&self, fork: &PartRecord, at: Revision) -> Result<Revision> {
+    pub(crate) fn base_at(&self, fork: &PartRecord, at: Revision) -> Result<Revision> {
         let updates = keys::fork_updates_until(fork.fork(), at);
         Ok(Revision(match self.rows.last(&updates)? {
             Some(row) => row.decode::<UpdateRecord>()?.base,
@@ -58,18 +58,37 @@ impl Work<'_> {
         }))
     }
 
-    /// Returns a row's value at a revision: empty if it had none, and `None` if it never had one.
+    /// Returns a row's value at a revision: empty if it had none, and `None` if a fork would inherit it.
     fn value_at(&self, key: &[u8], at: Revision) -> Result<Option<Bytes>> {
         let live = match self.rows.get(key)? {
             Some(live) if live.revision <= at => return Ok(Some(live.bytes)),
             live => live,
         };
-        let Some(row) = self.rows.first(&history_after(key, at))? else {
-            return Ok(live.map(|_| Bytes::new()));
+        let later = self.rows.first(&history_after(key, at))?;
+        let is_written = live.is_some() || later.is_some();
+        let ended = later.map(|row| row.decode::<Ended>()).transpose()?;
+        if let Some(ended) = ended.filter(|ended| ended.since <= at.0) {
+            return Ok(Some(ended.into_state(at).unwrap_or_default()));
+        }
+        let had_row = self.had_row(key, at)?.unwrap_or(is_written);
+        Ok(had_row.then(Bytes::new))
+    }
+
+    /// Returns whether a fork had a row in the epoch of `at`, or `None` if no update has ended that epoch.
+    fn had_row(&self, key: &[u8], at: Revision) -> Result<Option<bool>> {
+        let ino = keys::last_number(key.get(..9).unwrap_or_default());
+        let Some(fork) = self.origin_of(ino)?.map(|(fork, _)| fork.fork()) else {
+            return Ok(None);
         };
-        let ended = Some(row.decode::<Ended>()?).filter(|ended| ended.since <= at.0);
-        let state = ended.and_then(|ended| ended.into_state(at).ok());
-        Ok(Some(state.unwrap_or_default()))
+        let updates = keys::fork_updates_between(fork, at, Revision::MAX);
+        if self.rows.first(&updates)?.is_none() {
+            return Ok(None);
+        }
+        let later = keys::spans_between(fork, key, at, Revision::MAX);
+        let open = self.rows.get(&keys::open_span(fork, key))?;
+        let span = self.rows.first(&later)?.or(open);
+        let span = span.map(|row| row.decode::<SpanRecord>()).transpose()?;
+        Ok(Some(span.is_some_and(|span| span.since <= at.0)))
     }
 
     pub(crate) fn inode(&self, ino: u64) -> Result<Option<InodeRecord>> {

@@ -21,7 +21,8 @@ use crate::records::{DentryRecord, InodeRecord};
 
 mod forks;
 
-use forks::{ForkCache, Generation};
+use forks::ForkCache;
+pub use forks::Generation;
 
 const SHARDS: usize = 64;
 

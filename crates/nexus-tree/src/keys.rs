@@ -108,8 +108,9 @@ pub use services::{
     all_service_rows, is_secret, service_history, service_history_after, service_row,
 };
 pub use updates::{
-    conflict_pin, fork_conflict, fork_conflicts, fork_update, fork_updates_until, is_update,
-    open_span, rows_of_updates, span, spans_between,
+    conflict_pin, fork_conflict, fork_conflicts, fork_update, fork_updates_between,
+    fork_updates_until, is_update, open_span, rows_of_updates, span, spanned_row, spans_between,
+    updated_fork,
 };
 
 pub const LOG_TAG: u8 = b'l';

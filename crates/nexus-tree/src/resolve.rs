@@ -6,9 +6,10 @@ use std::future::Future;
 use nexus_kernel::{Error, Result};
 use smallvec::SmallVec;
 
-use crate::cache::CachedDentry;
+use crate::cache::{CachedDentry, Generation};
 use crate::errors::in_mounted_zone;
 pub use crate::errors::{blocked, not_found};
+use crate::forks::is_forked;
 use crate::path;
 use crate::records::{DentryRecord, MOUNT, kind_code, kind_of, unreadable};
 use crate::types::{FileKind, Ino};
@@ -25,6 +26,10 @@ pub trait Names: Sync {
     fn dentry(&self, parent: u64, name: &str) -> impl Future<Output = Result<CachedDentry>> + Send;
     /// Returns the target of a link, or `None` if the link was removed after its name was read.
     fn link_target(&self, ino: u64) -> impl Future<Output = Result<Option<String>>> + Send;
+    /// Returns the generation of the zone's forks, if their updates change these names.
+    fn updates(&self) -> Generation {
+        Generation::default()
+    }
 }
 
 impl Names for View<'_> {
@@ -39,6 +44,13 @@ impl Names for View<'_> {
             )),
             None if self.at.is_none() => Ok(None),
             None => Err(unreadable("symbolic link")),
+        }
+    }
+
+    fn updates(&self) -> Generation {
+        match self.at {
+            Some(_) => Generation::default(),
+            None => self.tree.cache.forks.updates(),
         }
     }
 }
@@ -180,10 +192,22 @@ pub async fn resolve<'p>(
 ) -> Result<ResolvedPath<'p>> {
     let mut path = Cow::Borrowed(path::normalize(path)?);
     let mut links = Vec::new();
-    let mut torn = 0;
+    let (mut torn, mut missed_in) = (0, 0);
     loop {
+        let updates = names.updates();
         let (chain, result) = walk(names, &path, follow).await?;
+        let last = chain.last().copied().unwrap_or_default();
         let end = match result {
+            // An update can give a directory of a fork another inode, and leave the old one empty.
+            WalkResult::End(End::Missing(_))
+                if is_forked(last)
+                    && last != missed_in
+                    && torn < TORN_MAX
+                    && updates.may_differ_from(names.updates()) =>
+            {
+                (torn, missed_in) = (torn + 1, last);
+                continue;
+            }
             WalkResult::End(end) => end,
             // Usually another file has replaced the link, so resolve the path again.
             WalkResult::Gone(_) if torn < TORN_MAX => {

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use nexus_kernel::{Guard, Op, Result, Revision, Timestamp};
 use parking_lot::Mutex;
 
-use crate::cache::CachedDentry;
+use crate::cache::{CachedDentry, Generation};
 use crate::callbacks::Removal;
 use crate::caller::Caller;
 use crate::content::{Delta, Pinned};
@@ -130,6 +130,8 @@ pub struct Tx<'a> {
     detaches: bool,
     /// Whether a name was read whose inode was missing, because of a concurrent commit.
     torn: bool,
+    /// The generation of the forks when the transaction began.
+    updates: Generation,
     /// Whether the change was requested by path, so that the path must still resolve in the same
     /// way.
     by_path: bool,
@@ -209,6 +211,7 @@ impl<'a> Tx<'a> {
             moves_directory: false,
             detaches: false,
             torn: false,
+            updates: tree.cache.forks.updates(),
             by_path: false,
             looked_up: Mutex::default(),
             inodes: BTreeMap::new(),
@@ -263,7 +266,10 @@ impl<'a> Tx<'a> {
 
     /// Returns whether the reads were inconsistent, so that a retry may succeed.
     pub fn is_torn(&self) -> bool {
-        self.torn
+        // The inodes of forks have the highest numbers.
+        let dir = self.looked_up.lock().keys().next_back().map(|it| it.0);
+        let last = dir.max(self.inodes.keys().next_back().copied());
+        self.torn || last.is_some_and(|ino| self.view.may_be_updated(ino, self.updates))
     }
 
     /// Marks the reads as inconsistent.

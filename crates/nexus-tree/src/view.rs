@@ -10,7 +10,7 @@ use bytes::Bytes;
 use nexus_kernel::{Freshness, KeyRange, Result, Revision, Scan, Value};
 use nexus_service_api::helpers::Scanner;
 
-use crate::cache::{CachedDentry, CachedInode, Ticket};
+use crate::cache::{CachedDentry, CachedInode, Generation, Ticket};
 use crate::forks::{Baseline, is_forked};
 use crate::keys;
 pub use crate::keys::next_key;
@@ -149,10 +149,14 @@ impl<'a> View<'a> {
         }
         self.tree.count(false);
         let ticket = cache.dentry_ticket(parent, name);
-        let found = match self.get(&keys::dentry(parent, name)).await? {
+        let updates = cache.forks.updates();
+        let mut found = match self.get(&keys::dentry(parent, name)).await? {
             Some(value) => named(value.bytes, value.revision)?,
             None => self.shown_dentry(parent, name).await?,
         };
+        if self.may_be_updated(parent, updates) {
+            found = Box::pin(self.dentry_in_one_epoch(parent, name)).await?;
+        }
         cache.fill_dentry(&ticket, parent, name, found);
         Ok(found)
     }
@@ -205,21 +209,26 @@ impl<'a> View<'a> {
         }
         self.tree.count(false);
         let ticket = self.tree.cache.inode_ticket(ino);
+        let updates = self.tree.cache.forks.updates();
         let row = self.get(&keys::inode(ino)).await?;
-        self.cache_inode(&ticket, ino, row).await
+        self.cache_inode(&ticket, updates, ino, row).await
     }
 
     /// Decodes an inode from the row that was just read, and caches it.
     async fn cache_inode(
         &self,
         ticket: &Ticket,
+        updates: Generation,
         ino: u64,
         row: Option<Value>,
     ) -> Result<Option<Arc<CachedInode>>> {
-        let found = match row {
+        let mut found = match row {
             Some(row) => stored_inode(row.bytes, row.revision)?,
             None => self.shown_inode(ino).await?,
         };
+        if self.may_be_updated(ino, updates) {
+            found = Box::pin(self.inode_in_one_epoch(ino)).await?;
+        }
         if let Some(inode) = &found {
             self.tree.cache.fill_inode(ticket, ino, inode);
         }
@@ -247,6 +256,7 @@ impl<'a> View<'a> {
             .iter()
             .map(|i| cache.inode_ticket(inos[*i]))
             .collect();
+        let updates = cache.forks.updates();
         let keys: Vec<Bytes> = missing.iter().map(|i| keys::inode(inos[*i])).collect();
         let values = self
             .tree
@@ -254,7 +264,7 @@ impl<'a> View<'a> {
             .get_many(&keys, Freshness::Linearizable)
             .await?;
         for ((i, ticket), value) in missing.into_iter().zip(tickets).zip(values) {
-            found[i] = self.cache_inode(&ticket, inos[i], value).await?;
+            found[i] = self.cache_inode(&ticket, updates, inos[i], value).await?;
         }
         Ok(found)
     }

@@ -90,7 +90,7 @@ has not yet sent to the node are not included in the fork.
 Examples:
   nexus fork /proj /tries/one        Create an independent copy of /proj
   nexus fork /proj /tries/two -p
-  nexus fork /proj /old --at v1      Start from the snapshot v1
+  nexus fork /proj /old --at beta    Start from the snapshot beta
   nexus merge /tries/one             Merge the fork's changes back into /proj
   nexus rm -r /tries/two             Discard a fork")]
 pub struct Fork {

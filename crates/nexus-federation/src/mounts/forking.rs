@@ -57,7 +57,7 @@ pub(super) fn mapping(mount: &MountRecord, outer: &str) -> Arc<dyn Rewriter> {
         outer: outer.to_owned(),
         inner: mount.directory.clone(),
         side: Side::MountPoint {
-            target: None,
+            target: mount.label(),
             ino: None,
         },
         _keeps: None,
@@ -125,6 +125,7 @@ impl Site {
                     || self.is_undone_in(self.state.subzones(), commit).await?;
                 Ok(encode(is_undone))
             }
+            ForkCall::IsUnchanged(id) => self.is_unchanged(&subfork_path(&id)).await.map(encode),
             ForkCall::Whole(id) => {
                 let mounts = self.state.mounts.all();
                 let point = mounts.values().find(|it| it.reference == id);

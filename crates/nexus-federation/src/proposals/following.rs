@@ -9,11 +9,12 @@ use nexus_api::proposal_paths::{self, fork_path};
 use nexus_api::{FeedPosition, Rights, UpdateFork, ask};
 use nexus_dispatch::requests::{Feed, FeedBatch, Silent};
 use nexus_fs::Ino;
-use nexus_kernel::{Durability, Result};
+use nexus_kernel::{Durability, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use nexus_types::Record;
 use nexus_types::feed::Segment;
+use tokio::time::Instant;
 
 use super::IN_USE;
 use crate::mounts::router::Router;
@@ -24,23 +25,38 @@ impl Site {
     /// Updates the fork or subfork of a proposal in this zone, if its origin has changed. The request goes
     /// on if that fails, so the result is a warning for its response.
     pub(crate) async fn follow_fork(&self, path: &str, top: Ino) -> Option<String> {
-        let error = self.update_if_behind(path, top).await.err()?;
+        let reason = match self.update_if_behind(path, top).await {
+            Ok(reason) => reason?,
+            Err(error) => error.message().to_owned(),
+        };
         Some(format!(
-            "the proposal does not show the latest changes of others: {}",
-            error.message()
+            "the proposal does not show the latest changes of others: {reason}"
         ))
     }
 
-    async fn update_if_behind(&self, path: &str, top: Ino) -> Result<()> {
+    /// Returns the reason of an earlier failure instead, if it is too soon to try again.
+    async fn update_if_behind(&self, path: &str, top: Ino) -> Result<Option<String>> {
         let files = self.state.files(&Context::system());
-        if self.state.is_read_only || !files.is_fork_behind(top).await? {
-            return Ok(());
+        let stalls = &self.state.proposals.stalls;
+        if !self.state.is_read_only && files.is_fork_behind(top).await? {
+            let began = Instant::now();
+            if let Some(reason) = stalls.reason_to_wait(top, began) {
+                return Ok(Some(reason));
+            }
+            let update = ask!(UpdateFork {
+                fork: path.to_owned(),
+                durability: Durability::Relaxed
+            });
+            if let Err(error) = Box::pin(files.update_fork(update)).await {
+                // The time spent waiting for a store says nothing about the cost of the next attempt.
+                if error.kind() != Kind::Unavailable {
+                    stalls.record(top, error.message(), began, Instant::now());
+                }
+                return Err(error);
+            }
         }
-        let update = ask!(UpdateFork {
-            fork: path.to_owned(),
-            durability: Durability::Relaxed
-        });
-        Box::pin(files.update_fork(update)).await.map(drop)
+        stalls.forget(top);
+        Ok(None)
     }
 
     /// Prepares a directory for a guest's request, if it is the subfork of a proposal.
@@ -54,6 +70,7 @@ impl Site {
         // The zone above sends this after a decision.
         if is_update && who.principal.rights == Rights::Admin {
             self.state.files(who).forget_proposed_load(top);
+            self.state.proposals.stalls.forget(top);
             return None;
         }
         self.follow_fork(path, top).await
@@ -64,9 +81,16 @@ impl Site {
         self.update_proposal(id, false).await
     }
 
-    /// Drops the changes of a proposal in all its zones. Its fork stays, so mounts keep working.
+    /// Drops the changes of a proposal in all its zones. Its fork stays, so mounts keep working, unless an
+    /// update cannot discard them, for example because they do not fit into one commit.
     pub(crate) async fn reset_proposal(&self, id: &str) -> Result<()> {
-        self.update_proposal(id, true).await
+        match self.update_proposal(id, true).await {
+            Err(error) if error.kind() != Kind::Unavailable => {
+                tracing::info!(zone = self.state.name, id, %error, "cannot reset a rejected proposal; replacing its fork");
+                Box::pin(self.replace_fork(id)).await
+            }
+            reset => reset,
+        }
     }
 
     async fn update_proposal(&self, id: &str, discard: bool) -> Result<()> {
@@ -74,6 +98,7 @@ impl Site {
         let Some(top) = self.top_of_fork(&fork).await? else {
             return Ok(());
         };
+        self.state.proposals.stalls.forget(top);
         let router = Router::new(Arc::new(self.clone()));
         router
             .call(&system, ask!(UpdateFork { fork, discard }))

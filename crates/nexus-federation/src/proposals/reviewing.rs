@@ -4,6 +4,7 @@
 use std::ops::Bound;
 
 use nexus_api::path::shown;
+use nexus_api::proposal_paths::fork_path;
 use nexus_api::{
     AcceptProposal, ListProposals, Proposal, ProposalPage, ProposalReview, ProposalState,
     ReviewMerge, ReviewProposal, ask,
@@ -152,6 +153,11 @@ impl Site {
     }
 
     async fn waiting_for(&self, who: &Context, id: &str) -> Result<Option<Survey>> {
+        if self.state.proposals.records.get(id).is_none()
+            || self.is_unchanged(&fork_path(id)).await?
+        {
+            return Ok(None);
+        }
         let survey = self.survey(who, id).await?;
         let allowed = self.first_path(who, &survey, true).await?;
         Ok(allowed.map(|_| survey))

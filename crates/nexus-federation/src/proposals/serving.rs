@@ -91,7 +91,10 @@ impl Site {
         }
         let mut warnings = self.stores_passed(who, stores, &mut request).await;
         warnings.extend(self.follow_fork(&fork, top).await);
-        let _changing = self.begin_change(id, waiting::may_change(&request)).await;
+        let changing = self.begin_change(id, waiting::may_change(&request)).await;
+        if let Some(changing) = &changing {
+            changing.check_has_fork()?;
+        }
         let inside: Answering<'_> = Box::pin(self.serve_inside(caller, (id, top), request));
         let mut answer = inside.await?;
         answer.warnings.extend(warnings);

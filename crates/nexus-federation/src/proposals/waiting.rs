@@ -55,6 +55,18 @@ pub(super) struct Changing<'a> {
     _in_progress: OwnedRwLockReadGuard<()>,
 }
 
+impl Changing<'_> {
+    /// Checks that a rejection which this request has waited for did not leave the proposal without a fork.
+    pub(super) fn check_has_fork(&self) -> Result<()> {
+        if self.site.state.is_read_only || self.live.touch().is_some() {
+            return Ok(());
+        }
+        Err(Error::unavailable(
+            "nothing was changed, because the proposal must be opened again; repeat the request",
+        ))
+    }
+}
+
 impl Drop for Changing<'_> {
     fn drop(&mut self) {
         let due = Announcement::Due(Instant::now() + QUIET);

@@ -75,6 +75,8 @@ pub(crate) enum ForkCall {
     Whole(String),
     /// Asks a subzone whether it, or one of its own, has undone this merge from before its split.
     HasUndone(u64),
+    /// Asks a subzone whether this subfork, with its own subforks, certainly has nothing to merge.
+    IsUnchanged(String),
 }
 
 /// A merge between the directories of two references, or its review, by the guest that `claim` describes.

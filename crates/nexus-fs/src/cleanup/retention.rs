@@ -42,6 +42,7 @@ mod clock;
 mod collector;
 mod contents;
 mod deleted_versions;
+mod epochs;
 mod forks;
 mod inherited;
 mod inodes;

@@ -66,6 +66,7 @@ mod traces;
 mod trees;
 mod undelete;
 mod units;
+mod updates;
 mod values;
 mod version_chain;
 mod visibility;

@@ -24,6 +24,8 @@ mod replacement;
 mod review;
 mod reviewed_at_random;
 mod updates;
+mod updates_later;
+mod updates_with;
 
 use Do::{Link, Mkdir, Mode, Remove, Rename, Tag, Write};
 

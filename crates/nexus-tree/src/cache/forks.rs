@@ -16,18 +16,26 @@ const COUNTERS: usize = 256;
 /// The lower half of a counter is the number of updates in flight.
 const STEP: u64 = 1 << 32;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Generation(u64);
+/// Changes when an update begins and when it ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Generation(u64);
 
 impl Generation {
     /// Returns whether no update was in flight, so that entries may be cached.
     pub(super) fn is_settled(self) -> bool {
         self.0 & (STEP - 1) == 0
     }
+
+    /// Returns whether an update may have been committed between this generation and a later one.
+    pub(crate) fn may_differ_from(self, later: Self) -> bool {
+        self != later || !self.is_settled()
+    }
 }
 
 pub(crate) struct ForkCache {
     counters: Box<[AtomicU64]>,
+    /// The counter of all parts together.
+    all: AtomicU64,
     epochs: quick_cache::sync::Cache<(u64, Generation), Epoch>,
     /// The parts that forks inherit from, each with the revision of its last change.
     watched: RwLock<HashMap<u64, AtomicU64>>,
@@ -37,6 +45,7 @@ impl ForkCache {
     pub(super) fn new() -> Self {
         Self {
             counters: (0..COUNTERS).map(|_| AtomicU64::new(0)).collect(),
+            all: AtomicU64::new(0),
             epochs: quick_cache::sync::Cache::new(PARTS_KEPT),
             watched: RwLock::default(),
         }
@@ -53,12 +62,19 @@ impl ForkCache {
         }
     }
 
+    /// Returns the generation of all forks together.
+    pub(crate) fn updates(&self) -> Generation {
+        Generation(self.all.load(Ordering::SeqCst))
+    }
+
     pub(super) fn begin_update(&self, part: u64) {
+        self.all.fetch_add(STEP + 1, Ordering::SeqCst);
         self.counter(part).fetch_add(STEP + 1, Ordering::SeqCst);
     }
 
     pub(super) fn end_update(&self, part: u64) {
         self.counter(part).fetch_add(STEP - 1, Ordering::SeqCst);
+        self.all.fetch_add(STEP - 1, Ordering::SeqCst);
     }
 
     pub(crate) fn epoch(&self, fork: u64, generation: Generation) -> Option<Epoch> {

@@ -113,6 +113,22 @@ impl Tree {
         epoch_of(part, self.last_row(updates).await?)
     }
 
+    /// Returns the first update that has brought a revision of the origin into a fork.
+    pub async fn update_with(&self, part: &Part, change: Revision) -> Result<Option<Revision>> {
+        let mut after = change;
+        loop {
+            let later = keys::fork_updates_between(part.fork(), after, Revision::MAX);
+            let Some(row) = self.first_row(later).await? else {
+                return Ok(None);
+            };
+            let epoch = epoch_of(part, Some(row))?;
+            if epoch.base >= change {
+                return Ok(Some(epoch.since));
+            }
+            after = epoch.since;
+        }
+    }
+
     /// Returns whether anything that a fork could inherit may have changed since its base. It reads
     /// only memory, except the first time.
     pub async fn is_behind(&self, part: &Part) -> Result<bool> {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Revision};
 
-use super::{Key, just_after, pin};
+use super::{Key, just_after, last_number, pin};
 
 fn of_fork(kind: &str, fork: u64) -> Key {
     Key::tag(b'w', 25).text(kind).number(fork)
@@ -25,6 +25,15 @@ pub fn fork_updates_until(fork: u64, until: Revision) -> KeyRange {
     KeyRange { start, end }
 }
 
+/// Returns the range of a fork's updates after `after`, up to and including `until`.
+pub fn fork_updates_between(fork: u64, after: Revision, until: Revision) -> KeyRange {
+    let prefix = fork_update(fork);
+    KeyRange {
+        start: just_after(&prefix, after),
+        end: just_after(&prefix, until),
+    }
+}
+
 /// Returns the key prefix of the ended spans in which a fork had the row `key`.
 pub fn span(fork: u64, key: &[u8]) -> Bytes {
     of_fork("o", fork).bytes(key).zero().done()
@@ -42,6 +51,17 @@ pub fn spans_between(fork: u64, key: &[u8], after: Revision, until: Revision) ->
         start: just_after(&prefix, after),
         end: just_after(&prefix, until),
     }
+}
+
+/// Extracts the fork from the key of an update or a span.
+pub fn updated_fork(key: &[u8]) -> u64 {
+    last_number(key.get(..10).unwrap_or_default())
+}
+
+/// Extracts the key of the fork's row from the key of a span.
+pub fn spanned_row(key: &[u8]) -> &[u8] {
+    let end = key.len().saturating_sub(9);
+    key.get(10..end).unwrap_or_default()
 }
 
 pub fn fork_conflict(fork: u64, ino: u64, kind: u32) -> Bytes {

@@ -1,10 +1,13 @@
-//! Lists a directory of a fork, whose names are partly stored and partly inherited.
+//! Reads the names and inodes of a fork, which are partly stored and partly inherited.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use nexus_kernel::Result;
 
-use super::{Child, PAST_ROWS_MIN, View, child, page_up_to};
+use super::{Child, PAST_ROWS_MIN, View, child, named, page_up_to, stored_inode};
+use crate::cache::{CachedDentry, CachedInode, Generation};
+use crate::forks::{Epoch, is_forked};
 use crate::keys;
 
 #[nexus_macros::declare_send]
@@ -22,11 +25,56 @@ impl View<'_> {
         }
         let mut after = after.map(str::to_owned);
         loop {
+            let epoch = self.current_epoch(dir).await?;
             let (children, last) = self.forked_page(dir, after.as_deref(), limit).await?;
+            // The rows of one epoch do not fit the base of another.
+            if self.current_epoch(dir).await? != epoch {
+                continue;
+            }
             if self.at.is_some() || !children.is_empty() || last.is_none() {
                 return Ok((children, last));
             }
             after = last;
+        }
+    }
+
+    /// Returns whether the fork of an inode may have been updated since a generation.
+    pub(crate) fn may_be_updated(&self, ino: u64, since: Generation) -> bool {
+        is_forked(ino) && since.may_differ_from(self.tree.cache.forks.updates())
+    }
+
+    /// Reads the latest dentry of a name, with its row and its origin from the same epoch.
+    pub(super) async fn dentry_in_one_epoch(&self, dir: u64, name: &str) -> Result<CachedDentry> {
+        loop {
+            let epoch = self.current_epoch(dir).await?;
+            let found = match self.get(&keys::dentry(dir, name)).await? {
+                Some(row) => return named(row.bytes, row.revision),
+                None => self.shown_dentry(dir, name).await?,
+            };
+            if self.current_epoch(dir).await? == epoch {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// Works like [`dentry_in_one_epoch`](Self::dentry_in_one_epoch), for an inode.
+    pub(super) async fn inode_in_one_epoch(&self, ino: u64) -> Result<Option<Arc<CachedInode>>> {
+        loop {
+            let epoch = self.current_epoch(ino).await?;
+            let found = match self.get(&keys::inode(ino)).await? {
+                Some(row) => return stored_inode(row.bytes, row.revision),
+                None => self.shown_inode(ino).await?,
+            };
+            if self.current_epoch(ino).await? == epoch {
+                return Ok(found);
+            }
+        }
+    }
+
+    async fn current_epoch(&self, ino: u64) -> Result<Option<Epoch>> {
+        match self.part(ino).await?.filter(|_| self.at.is_none()) {
+            Some(part) => self.epoch(&part).await.map(Some),
+            None => Ok(None),
         }
     }
 

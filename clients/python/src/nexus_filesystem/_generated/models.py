@@ -50,12 +50,18 @@ class Approval(Model):
     """A workflow execution's request for a person's approval."""
     approvers: list[str]
     expires: datetime
+    files: list[ApprovalFile]
     id: str
     message: str
     requested: datetime
     run: int
     step: str
     workflow: str
+
+class ApprovalFile(Model):
+    """A file or directory that an approval covers."""
+    etag: str | None = None
+    path: str
 
 class ApprovalPage(Model):
     """A page of approvals."""
@@ -89,6 +95,18 @@ class BinaryDiff(Model):
     """A byte-level comparison of two contents that are not compared as text."""
     common_prefix: int | None = None
     common_suffix: int | None = None
+
+class BlameBlock(Model):
+    """Consecutive lines that one save wrote."""
+    line: int
+    origin: int
+    origin_line: int
+    text: str
+
+class BlameCut(Model):
+    """Why history could not be followed further."""
+    cause: str
+    message: str
 
 class BuiltContext(Model):
     """An assembled context."""
@@ -131,6 +149,12 @@ class ChangedFile(Model):
     old_path: str | None = None
     path: str
     size: int
+
+class ChangedValue(Model):
+    """A custom metadata value that a merge changes. A value that is not UTF-8 is `0x` and hexadecimal digits."""
+    after: str | None = None
+    before: str | None = None
+    key: str
 
 class ChosenNode(Model):
     """The result of choosing a node."""
@@ -209,6 +233,11 @@ class Credential(Model):
 class CurrentRevision(Model):
     """A response that contains only a revision."""
     revision: int
+
+class DecidedProposal(Model):
+    """A decision, and what it has left of the proposal."""
+    decision: ProposalDecision
+    proposal: Proposal
 
 class Deletion(Model):
     """A deleted file or directory. To bring it back, restore `path` at `before` with `only_deleted`."""
@@ -307,6 +336,17 @@ class EntryPage(Model):
     next: str | None = None
     unreachable: list[str] = field(default_factory=list)
 
+class EntryState(Model):
+    """The state of an entry before or after a merge."""
+    etag: str | None = None
+    gid: int
+    kind: Literal["file", "directory", "symlink"]
+    link: str | None = None
+    links: int
+    mode: int
+    size: int
+    uid: int
+
 class EraseReport(Model):
     """What an erasure removed or would remove, and what it leaves. Each list holds at most 1,000 paths."""
     bytes: int
@@ -360,6 +400,11 @@ class FeedCursorPage(Model):
     cursors: list[FeedCursor]
     next: str | None = None
 
+class FileBlame(Model):
+    """A text, and the origin of each of its lines."""
+    blocks: list[BlameBlock]
+    origins: list[LineOrigin]
+
 class FileDiff(Model):
     """The difference between two file contents."""
     added: int
@@ -368,6 +413,7 @@ class FileDiff(Model):
     differs: bool
     new: Stat | None = None
     old: Stat | None = None
+    readable: ReadableDiff | None = None
     removed: int
 
 class FileText(Model):
@@ -402,6 +448,14 @@ class ForkPage(Model):
     """A page of forks."""
     forks: list[Fork]
     next: str | None = None
+
+class ForkUpdate(Model):
+    """What the update of a fork did, or would do."""
+    base: int
+    conflicts: list[MergeConflict]
+    fork: str
+    left_out: list[str]
+    revision: int | None = None
 
 class GcReport(Model):
     """What garbage collection removed, or would remove in a dry run."""
@@ -566,6 +620,25 @@ class Lessons(Model):
     """The lessons extracted from a trajectory."""
     memories: list[Memory]
 
+class LineMerge(Model):
+    """The merge that brought lines into a file."""
+    actor: str
+    revision: int
+    session: str | None = None
+    time: datetime
+
+class LineOrigin(Model):
+    """The save that wrote some lines."""
+    actor: str
+    cut: BlameCut | None = None
+    merge: LineMerge | None = None
+    on_behalf_of: str | None = None
+    operation: str | None = None
+    path: str | None = None
+    revision: int
+    session: str | None = None
+    time: datetime
+
 class LineageEntry(Model):
     """A record that one file content was derived from another."""
     actor: str
@@ -630,6 +703,7 @@ class LostRevisions(Model):
 class Memory(Model):
     """A memory, which is stored as a Markdown file."""
     entities: list[str]
+    etag: str | None = None
     forget_after: datetime | None = None
     importance: float
     kind: str
@@ -713,6 +787,24 @@ class MergeConflict(Model):
     path: str
     resolved: bool
 
+class MergeEntry(Model):
+    """A file, link or directory that a merge would change, or that has a conflict."""
+    after: EntryState | None = None
+    author: str | None = None
+    before: EntryState | None = None
+    carries: list[str]
+    carries_more: bool
+    conflicts: list[MergeConflict]
+    diff: str | None = None
+    digest: str
+    kind: str
+    metadata: list[ChangedValue]
+    needs: list[str]
+    not_shown: str | None = None
+    notes: list[str]
+    old_path: str | None = None
+    path: str
+
 class MergeReport(Model):
     """What a merge did, or would do."""
     applied: bool
@@ -727,6 +819,18 @@ class MergeReport(Model):
 
     def __bool__(self) -> bool:
         return self.applied
+
+class MergeReview(Model):
+    """One page of what a merge would change."""
+    backups: list[str]
+    entries: list[MergeEntry]
+    fork: str
+    hidden: int
+    into: str
+    next: str | None = None
+    token: str
+    total: int
+    unresolved: int
 
 class MergedText(Model):
     """The result of merging two versions of a text."""
@@ -828,6 +932,45 @@ class PluginOutput(Model):
     """The output of a plugin command."""
     text: str
 
+class Proposal(Model):
+    """The changes of a proposing key that no person has accepted yet."""
+    author: str
+    conflicts: int
+    decisions: list[ProposalDecision]
+    delegator: str | None = None
+    files: int
+    hidden: int
+    id: str
+    since: datetime
+    state: Literal["empty", "open", "submitted", "returned"]
+    title: str | None = None
+    version: str
+    warnings: list[str]
+
+class ProposalDecision(Model):
+    """One decision of a reviewer."""
+    by: str
+    comment: str | None = None
+    files: int
+    revision: int | None = None
+    time: datetime
+    verdict: Literal["accepted", "partly_accepted", "rejected", "returned"]
+
+class ProposalPage(Model):
+    """A page of proposals."""
+    next: str | None = None
+    proposals: list[Proposal]
+    unexamined: int
+
+class ProposalReview(Model):
+    """A proposal, and what accepting it would change."""
+    proposal: Proposal
+    review: MergeReview
+
+class ProposingKeys(Model):
+    """The keys that can propose changes."""
+    key_ids: list[str]
+
 class PrunedBackups(Model):
     """The result of pruning backups."""
     kept: int
@@ -866,6 +1009,13 @@ class ReadPage(Model):
     next: str | None = None
     reads: list[RecordedRead]
 
+class ReadableDiff(Model):
+    """A comparison of text that was extracted or decoded from two contents. It cannot be applied as a patch."""
+    added: int
+    diff: str
+    notes: list[str]
+    removed: int
+
 class Recollection(Model):
     """The result of recalling memories."""
     left_out: int
@@ -884,6 +1034,7 @@ class Record(Model):
     """One commit in the operation log."""
     about: list[int]
     actor: str
+    authors: list[str] = field(default_factory=list)
     changes: list[Change]
     key_id: str | None = None
     on_behalf_of: str | None = None
@@ -1038,6 +1189,7 @@ class Save(Model):
     created: datetime
     current: bool
     etag: str
+    merged_by: str | None = None
     path: str | None = None
     program: str | None = None
     revision: int
@@ -1071,6 +1223,11 @@ class ServiceRow(Model):
     """A record of a service, such as an API key, that a commit changed."""
     name: str
     removed: bool
+
+class SessionDiff(Model):
+    """The changes that a session made to the content of one file."""
+    diffs: list[FileDiff]
+    incomplete: str | None = None
 
 class SessionReview(Model):
     """The net effect of a session."""
@@ -1419,6 +1576,12 @@ class UndoConflict(Model):
     path: str
     revision: int | None = None
 
+class UndoDiff(Model):
+    """How an undo changes the content at one path."""
+    diff: FileDiff | None = None
+    omitted: str | None = None
+    path: str
+
 class UndoEffect(Model):
     """The effect of an undo or a restore on one file or directory."""
     from_: str | None = None
@@ -1452,6 +1615,7 @@ class UndoReport(Model):
     actors: list[str]
     backups: list[str]
     conflicts: list[UndoConflict]
+    diffs: list[UndoDiff] = field(default_factory=list)
     effects: list[UndoEffect]
     job: str | None = None
     kept: list[str]
@@ -1685,6 +1849,8 @@ LimitKeyRateParam = TypedDict("LimitKeyRateParam", {"burst": int, "per_second": 
 
 MemoryRelationParam = TypedDict("MemoryRelationParam", {"object": str, "relation": str, "subject": str})
 
+SelectedEntryParam = TypedDict("SelectedEntryParam", {"digest": NotRequired[str | None], "path": str})
+
 MergeResolutionParam = TypedDict("MergeResolutionParam", {"content": NotRequired[str | None],
     "if_match": NotRequired[str | None], "path": str, "take": Literal["into", "fork", "content"]})
 
@@ -1713,33 +1879,36 @@ UpdateZoneQuotaParam = TypedDict("UpdateZoneQuotaParam", {"bytes": NotRequired[i
     "files": NotRequired[int | None], "requests_per_second": NotRequired[int | None]})
 
 __all__ = ["AccessChange", "AccountAuthorization", "AccountProvider", "ActivityPage", "AddToTrajectoryEventParam",
-    "Agent", "Approval", "ApprovalPage", "BackupInfo", "BackupInfoParam", "BackupStatus", "BatchChanged", "BinaryDiff",
-    "BuiltContext", "Change", "Changed", "ChangedFile", "ChosenNode", "ClusterInfo", "ClusterMember",
-    "CommandDirectories", "CompactReport", "CompletedTask", "ConflictPage", "Consolidation", "ContextPart",
-    "ContextSourceParam", "CopyStatus", "CopyStepParam", "CreateZoneQuotaParam", "Credential", "CurrentRevision",
-    "Deletion", "DeletionPage", "Delivery", "DeliveryAttempt", "DeliveryPage", "DirEntry", "Duplicates",
-    "EditDifference", "EditMatch", "EditParam", "Edited", "EndedLease", "EntryPage", "EraseReport", "Event",
-    "EventPage", "ExporterList", "FeedCursor", "FeedCursorPage", "FileDiff", "FileText", "Forced", "Forgotten", "Fork",
-    "ForkPage", "GcReport", "Grant", "GrepMatch", "Group", "HardLinkAccess", "HealthProblem", "Hit", "Hook",
-    "Identity", "Invitation", "Job", "Key", "KeyPage", "KeyRate", "LastChange", "Lease", "Lessons",
-    "LimitKeyRateParam", "LineageEntry", "LineageFile", "LineagePage", "LockPage", "LockState", "LockWaiter",
-    "LogPage", "LostRevisions", "Memory", "MemoryChange", "MemoryDirectories", "MemoryDirectory", "MemoryEntity",
-    "MemoryGraph", "MemoryGroup", "MemoryPeriod", "MemoryRelation", "MemoryRelationParam", "MemorySource",
-    "MergeChange", "MergeConflict", "MergeReport", "MergeResolutionParam", "MergedText", "Metadata", "MkdirStepParam",
-    "MountUndo", "NewKey", "NodeInvitation", "NodePlacement", "Offboarding", "OffboardingItem", "Peer", "Placement",
-    "Playbook", "PlaybookEntry", "Playbooks", "PluginInfo", "PluginOutput", "PrunedBackups", "PublicLink", "QuotaUse",
-    "ReadAudit", "ReadPage", "Recollection", "Reconciled", "Record", "RecordedRead", "RecordsStatus", "Refusal",
+    "Agent", "Approval", "ApprovalFile", "ApprovalPage", "BackupInfo", "BackupInfoParam", "BackupStatus",
+    "BatchChanged", "BinaryDiff", "BlameBlock", "BlameCut", "BuiltContext", "Change", "Changed", "ChangedFile",
+    "ChangedValue", "ChosenNode", "ClusterInfo", "ClusterMember", "CommandDirectories", "CompactReport",
+    "CompletedTask", "ConflictPage", "Consolidation", "ContextPart", "ContextSourceParam", "CopyStatus",
+    "CopyStepParam", "CreateZoneQuotaParam", "Credential", "CurrentRevision", "DecidedProposal", "Deletion",
+    "DeletionPage", "Delivery", "DeliveryAttempt", "DeliveryPage", "DirEntry", "Duplicates", "EditDifference",
+    "EditMatch", "EditParam", "Edited", "EndedLease", "EntryPage", "EntryState", "EraseReport", "Event", "EventPage",
+    "ExporterList", "FeedCursor", "FeedCursorPage", "FileBlame", "FileDiff", "FileText", "Forced", "Forgotten", "Fork",
+    "ForkPage", "ForkUpdate", "GcReport", "Grant", "GrepMatch", "Group", "HardLinkAccess", "HealthProblem", "Hit",
+    "Hook", "Identity", "Invitation", "Job", "Key", "KeyPage", "KeyRate", "LastChange", "Lease", "Lessons",
+    "LimitKeyRateParam", "LineMerge", "LineOrigin", "LineageEntry", "LineageFile", "LineagePage", "LockPage",
+    "LockState", "LockWaiter", "LogPage", "LostRevisions", "Memory", "MemoryChange", "MemoryDirectories",
+    "MemoryDirectory", "MemoryEntity", "MemoryGraph", "MemoryGroup", "MemoryPeriod", "MemoryRelation",
+    "MemoryRelationParam", "MemorySource", "MergeChange", "MergeConflict", "MergeEntry", "MergeReport",
+    "MergeResolutionParam", "MergeReview", "MergedText", "Metadata", "MkdirStepParam", "MountUndo", "NewKey",
+    "NodeInvitation", "NodePlacement", "Offboarding", "OffboardingItem", "Peer", "Placement", "Playbook",
+    "PlaybookEntry", "Playbooks", "PluginInfo", "PluginOutput", "Proposal", "ProposalDecision", "ProposalPage",
+    "ProposalReview", "ProposingKeys", "PrunedBackups", "PublicLink", "QuotaUse", "ReadAudit", "ReadPage",
+    "ReadableDiff", "Recollection", "Reconciled", "Record", "RecordedRead", "RecordsStatus", "Refusal",
     "RelationChange", "RelationChanges", "RelationExpansion", "RelationPage", "RelationSchema", "Remembered",
     "RemoveStepParam", "RenameStepParam", "ReplicaInvitation", "Replicated", "RestoreReport", "RetentionPolicy",
     "RetentionPolicyKeep", "RevokedAccount", "RunFailure", "RunPage", "RunStep", "S3Credential", "Save",
-    "SearchAnswer", "SearchStatus", "ServiceRow", "SessionReview", "SessionSummary", "SetRetentionKeepParam",
-    "Sharing", "SiteApproval", "SiteConflict", "Skill", "SkillArchive", "SkillFile", "SkillList", "SkillProposal",
-    "SkillProposals", "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn", "SqlSchema", "SqlTable", "Stat",
-    "StorageEntry", "StoragePart", "StorageUsage", "StoreAccount", "StoreMount", "StoreSync", "SubmitTaskParam",
-    "SubmittedTasks", "Subscription", "Tags", "TakenTask", "Task", "TaskPage", "TaskQueue", "TaskQueuePage",
-    "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange", "TreeDiffPage", "TreeEvent",
-    "UndoConflict", "UndoEffect", "UndoJob", "UndoLines", "UndoMerged", "UndoRemainder", "UndoReport",
-    "UnfinishedUpload", "Unreadable", "UpdatePlaybookDeltasParam", "UpdateZoneQuotaParam", "UploadPage", "Usage",
-    "User", "Verdict", "VerifyProgress", "Version", "Workflow", "WorkflowRun", "Workspace", "WorkspacePage",
-    "WriteStepParam", "ZoneBucket", "ZoneInfo", "ZoneInfoQuota", "ZoneLocation", "ZoneMount", "ZonePlacement",
-    "ZoneShare", "ZoneSplit", "ZoneStatus"]
+    "SearchAnswer", "SearchStatus", "SelectedEntryParam", "ServiceRow", "SessionDiff", "SessionReview",
+    "SessionSummary", "SetRetentionKeepParam", "Sharing", "SiteApproval", "SiteConflict", "Skill", "SkillArchive",
+    "SkillFile", "SkillList", "SkillProposal", "SkillProposals", "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn",
+    "SqlSchema", "SqlTable", "Stat", "StorageEntry", "StoragePart", "StorageUsage", "StoreAccount", "StoreMount",
+    "StoreSync", "SubmitTaskParam", "SubmittedTasks", "Subscription", "Tags", "TakenTask", "Task", "TaskPage",
+    "TaskQueue", "TaskQueuePage", "ToldRelation", "Trajectories", "Trajectory", "TrajectoryEvent", "TreeChange",
+    "TreeDiffPage", "TreeEvent", "UndoConflict", "UndoDiff", "UndoEffect", "UndoJob", "UndoLines", "UndoMerged",
+    "UndoRemainder", "UndoReport", "UnfinishedUpload", "Unreadable", "UpdatePlaybookDeltasParam",
+    "UpdateZoneQuotaParam", "UploadPage", "Usage", "User", "Verdict", "VerifyProgress", "Version", "Workflow",
+    "WorkflowRun", "Workspace", "WorkspacePage", "WriteStepParam", "ZoneBucket", "ZoneInfo", "ZoneInfoQuota",
+    "ZoneLocation", "ZoneMount", "ZonePlacement", "ZoneShare", "ZoneSplit", "ZoneStatus"]

@@ -34,6 +34,14 @@ class Operations:
         `from` and `to`. The request fails with `not_found` if you may see no such change. A session's work in subzones
         is included. Revisions select work in the zone that `path_prefix` leads to."""
 
+    @operation("GET", "activity/diff")
+    def diff_session(self, path: PathArg, after: int, before: int, *, actor: str | None = None,
+            kind: Literal["added", "modified", "removed", "renamed"] | None = None,
+            mode: Literal["unified", "words", "summary"] | None = None, old_path: str | None = None,
+            session: str | None = None) -> m.SessionDiff:
+        """Show the changes that a session made to one file, without those of others. Give either `session` or `actor`,
+        and the fields of one of the files that `review_session` lists."""
+
     @operation("GET", "agents")
     def list_agents(self) -> list[m.Agent]:
         """List your agents. Administrators see all agents."""
@@ -107,6 +115,12 @@ class Operations:
             *, durability: Literal["sync", "relaxed"] | None = None) -> m.BatchChanged:
         """Apply several changes in one commit. If one fails, none is applied."""
 
+    @operation("GET", "blame")
+    def blame(self, path: PathArg, *, at: Point | None = None, limit: int | None = None) -> m.FileBlame:
+        """Show who wrote each line of a file, and in which session. Lines are followed through saves, renames and
+        merges. A document is blamed by its text, as a diff shows it. The text can have at most 4 MiB and 100,000
+        lines."""
+
     @operation("GET", "cluster")
     def cluster_status(self) -> m.ClusterInfo:
         """Show the members of the cluster, its leader and each member's progress. Requires admin rights."""
@@ -161,7 +175,8 @@ class Operations:
 
     @operation("POST", "copy", body=True, retry="with_key")
     def copy(self, from_: PathArg, to: PathArg, *, durability: Literal["sync", "relaxed"] | None = None,
-            parents: bool = False, replace: Literal["allow", "refuse", "exchange"] | None = None) -> m.Changed:
+            if_match: str | None = None, parents: bool = False,
+            replace: Literal["allow", "refuse", "exchange"] | None = None) -> m.Changed:
         """Copy a file or a whole tree. The copy shares its stored content with the original."""
 
     @operation("GET", "credentials")
@@ -210,8 +225,8 @@ class Operations:
         """List the keys that you delegated, directly or indirectly. Administrators see all delegations."""
 
     @operation("POST", "delegations", body=True)
-    def delegate(self, agent: str, rights: Literal["read-only", "read-write", "admin"], path: PathArg,
-            until: datetime) -> m.NewKey:
+    def delegate(self, agent: str, rights: Literal["read-only", "read-write", "admin"], path: PathArg, until: datetime,
+            *, propose: bool = False) -> m.NewKey:
         """Create a temporary API key that gives an agent a subset of your rights. Within the given limits, the agent
         may do whatever you may do at the time of each request, and it may delegate a subset in turn. Revoking either
         its key or yours ends the delegation."""
@@ -293,10 +308,17 @@ class Operations:
         """List the forks that you may see."""
 
     @operation("POST", "forks", body=True)
-    def fork(self, from_: PathArg, to: PathArg, *, durability: Literal["sync", "relaxed"] | None = None,
-            parents: bool = False) -> m.Changed:
+    def fork(self, from_: PathArg, to: PathArg, *, at: Point | None = None,
+            durability: Literal["sync", "relaxed"] | None = None, parents: bool = False) -> m.Changed:
         """Fork a directory. The fork starts with the directory's current contents, and later changes to either one do
         not affect the other. No content is copied, so the cost does not depend on the size of the directory."""
+
+    @operation("POST", "forks/update", body=True)
+    def update_fork(self, fork: PathArg, *, discard: bool = False, dry_run: bool = False,
+            durability: Literal["sync", "relaxed"] | None = None,
+            strategy: Literal["report", "markers", "ours", "theirs"] | None = None) -> m.ForkUpdate:
+        """Update a fork from its origin. The fork gets what has changed in the directory that was forked, and keeps its
+        own changes."""
 
     @operation("POST", "gc")
     def gc(self, *, dry_run: bool = False) -> m.GcReport:
@@ -390,7 +412,7 @@ class Operations:
     @operation("POST", "keys", body=True)
     def create_key(self, name: str, id: str, rights: Literal["read-only", "read-write", "admin"], *,
             expires: datetime | None = None, kind: Literal["user", "agent", "system"] | None = None,
-            other_prefixes: Sequence[str] | None = None, prefix: PathArg | None = None,
+            other_prefixes: Sequence[str] | None = None, prefix: PathArg | None = None, propose: bool = False,
             zone: str | None = None) -> m.NewKey:
         """Create an API key. Requires admin rights."""
 
@@ -472,9 +494,10 @@ class Operations:
         """Erase a memory permanently, including from history, snapshots and forks. This cannot be undone."""
 
     @operation("PATCH", "memories", body=True)
-    def update_memory(self, path: PathArg, *, importance: float | None = None, pinned: bool | None = None,
-            state: Literal["active", "pending"] | None = None) -> m.Memory:
-        """Change the approval state, pin or importance of a memory."""
+    def update_memory(self, path: PathArg, *, if_match: str | None = None, importance: float | None = None,
+            pinned: bool | None = None, state: Literal["active", "pending"] | None = None) -> m.Memory:
+        """Change the approval state, pin or importance of a memory. An agent cannot approve a memory from its own chain
+        of delegation."""
 
     @operation("POST", "memories", body=True)
     def remember(self, text: str, *, directory: PathArg | None = None, entities: Sequence[str] | None = None,
@@ -528,10 +551,19 @@ class Operations:
 
     @operation("POST", "merge", body=True)
     def merge(self, fork: PathArg, *, dry_run: bool = False, durability: Literal["sync", "relaxed"] | None = None,
-            into: PathArg | None = None, resolutions: Sequence[m.MergeResolutionParam] | None = None,
+            into: PathArg | None = None, only: Sequence[m.SelectedEntryParam] | None = None,
+            resolutions: Sequence[m.MergeResolutionParam] | None = None, reviewed: str | None = None,
             strategy: Literal["report", "markers", "ours", "theirs"] | None = None) -> m.MergeReport:
         """Merge a fork. The changes made in the fork since it was created or last merged are applied to the directory
         that was forked. The merge is one atomic commit."""
+
+    @operation("POST", "merge/review", body=True)
+    def review_merge(self, fork: PathArg, *, cursor: str | None = None, diffs: bool = False,
+            into: PathArg | None = None, limit: int | None = None, paths: Sequence[str] | None = None,
+            resolutions: Sequence[m.MergeResolutionParam] | None = None,
+            strategy: Literal["report", "markers", "ours", "theirs"] | None = None) -> m.MergeReview:
+        """Show what a merge would change, without changing anything. Pass the `token`, or the `digest` of each chosen
+        entry, to the merge. It then commits exactly what was shown, or nothing."""
 
     @operation("POST", "merge/texts", body=True, retry="always")
     def merge_texts(self, base: str, ours: str, theirs: str) -> m.MergedText:
@@ -670,6 +702,46 @@ class Operations:
         """List what is wrong with the zone. In the root zone, the list also covers the node, the other members of its
         cluster, and the zones that they have had open. Requires admin rights."""
 
+    @operation("GET", "proposals")
+    def list_proposals(self, *, cursor: str | None = None, limit: int | None = None) -> m.ProposalPage:
+        """List the proposals that wait for a review. The list is for people. It has the proposals with at least one
+        change that you may make yourself."""
+
+    @operation("POST", "proposals/accept", body=True)
+    def accept_proposal(self, id: str, *, comment: str | None = None,
+            only: Sequence[m.SelectedEntryParam] | None = None,
+            resolutions: Sequence[m.MergeResolutionParam] | None = None, reviewed: str | None = None,
+            strategy: Literal["report", "markers", "ours", "theirs"] | None = None) -> m.DecidedProposal:
+        """Accept the changes of a proposal that you have reviewed. Only a person can accept, and only changes that they
+        may make themselves. The request fails with `conflict` if the result is no longer the one that was reviewed."""
+
+    @operation("GET", "proposals/own")
+    def get_own_proposal(self) -> m.Proposal:
+        """Show the proposal of your key, with the verdicts and comments of its reviewers."""
+
+    @operation("POST", "proposals/reject", body=True)
+    def reject_proposal(self, id: str, version: str, *, comment: str | None = None) -> m.DecidedProposal:
+        """Reject a proposal, and drop its changes. Only a person who may make all its changes can reject it."""
+
+    @operation("POST", "proposals/return", body=True)
+    def return_proposal(self, id: str, comment: str) -> m.DecidedProposal:
+        """Send a proposal back to its author with a comment. Its changes are kept."""
+
+    @operation("POST", "proposals/review", body=True, retry="always")
+    def review_proposal(self, id: str, *, cursor: str | None = None, diffs: bool = False, limit: int | None = None,
+            paths: Sequence[str] | None = None, resolutions: Sequence[m.MergeResolutionParam] | None = None,
+            strategy: Literal["report", "markers", "ours", "theirs"] | None = None) -> m.ProposalReview:
+        """Show what accepting a proposal would change."""
+
+    @operation("POST", "proposals/submit", body=True)
+    def submit_proposal(self, title: str) -> m.Proposal:
+        """Ask for a review of the changes that your key has proposed."""
+
+    @operation("GET", "proposing-keys")
+    def list_proposing_keys(self) -> m.ProposingKeys:
+        """List the read-only keys that can also propose changes: yours, and those that you delegated. Administrators
+        see all."""
+
     @operation("GET", "public-links")
     def list_public_links(self) -> list[m.PublicLink]:
         """List the public links that you created. Administrators see all links."""
@@ -773,7 +845,8 @@ class Operations:
 
     @operation("POST", "rename", body=True, retry="with_key")
     def rename(self, from_: PathArg, to: PathArg, *, durability: Literal["sync", "relaxed"] | None = None,
-            parents: bool = False, replace: Literal["allow", "refuse", "exchange"] | None = None) -> m.Changed:
+            if_match: str | None = None, parents: bool = False,
+            replace: Literal["allow", "refuse", "exchange"] | None = None) -> m.Changed:
         """Rename a file or a whole tree, in one commit."""
 
     @operation("POST", "restore", body=True)
@@ -936,8 +1009,9 @@ class Operations:
 
     @operation("POST", "skills/proposals/{id}", body=True)
     def decide_skill(self, id: str, *, approve: bool = False, reason: str | None = None) -> m.SkillProposal:
-        """Approve or reject a proposed skill. This requires admin rights or write access to `/skills/shared`. Only
-        administrators may approve their own proposals."""
+        """Approve or reject a proposed skill. This requires admin rights or write access to `/skills/shared`. An agent
+        cannot approve a skill from its own chain of delegation, and only administrators may approve their own
+        proposals."""
 
     @operation("GET", "snapshots")
     def list_snapshots(self, *, path: PathArg | None = None, cursor: str | None = None, limit: int | None = None,
@@ -1121,8 +1195,9 @@ class Operations:
         await approval."""
 
     @operation("POST", "undo", body=True)
-    def undo(self, *, actor: str | None = None, allow_job: bool = False, discard: Sequence[str] | None = None,
-            dry_run: bool = False, durability: Literal["sync", "relaxed"] | None = None, from_: int | None = None,
+    def undo(self, *, actor: str | None = None, allow_job: bool = False, diff: bool = False,
+            discard: Sequence[str] | None = None, dry_run: bool = False,
+            durability: Literal["sync", "relaxed"] | None = None, from_: int | None = None,
             on_conflict: Literal["abort", "skip", "force"] | None = None, operation: int | None = None,
             path_prefix: PathArg | None = None, paths: Sequence[str] | None = None, restore_times: bool = False,
             save: int | None = None, session: str | None = None, since: Point | None = None,

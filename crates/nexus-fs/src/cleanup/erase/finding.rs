@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 
 use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_service_api::helpers::none_if;
 
 use super::{PAGE, all, is_mounted, parts};
-use crate::forks::in_part;
+use crate::forks::{Part, in_part};
 use crate::records::{self, DentryRecord, Ended, InodeRecord, kind_of, unreadable};
 use crate::resolve::ROOT_DENTRY;
 use crate::types::FileKind;
@@ -157,9 +158,17 @@ impl Found {
                 && let origin = part.source_of(*ino)
                 && !self.files.contains_key(&origin)
             {
-                let then = path_now(view.as_of(part.base()), origin).await?;
-                self.elsewhere
-                    .extend(path_now(view, origin).await?.or(then));
+                let mut path = path_now(view, origin).await?;
+                // An update may have brought the file, and another may have taken it away.
+                let first = view.tree.first_row(keys::inode_history_of(*ino)).await?;
+                let first = first.map(|row| Revision(keys::last_number(&row.key) - 1));
+                for at in [None, first, Some(part.since)] {
+                    if path.is_none() {
+                        let base = view.tree.epoch(&part, at).await?.base;
+                        path = path_now(view.as_of(base), origin).await?;
+                    }
+                }
+                self.elsewhere.extend(path);
             }
         }
         Ok(())
@@ -210,29 +219,107 @@ async fn entries(view: View<'_>, directory: &Named, only: Option<&str>) -> Resul
     };
     // Read the current names first, so that a name that is removed in the meantime is found in
     // history.
-    let (names, ended) = match only {
-        Some(name) => (
-            vec![name.to_owned()],
-            keys::dentry_history_after(parent, name, Revision::ZERO),
-        ),
-        None => (
-            names_in(view, parent).await?,
-            keys::dentries_history(parent, None),
-        ),
+    let names = match only {
+        Some(name) => vec![name.to_owned()],
+        None => names_in(view, parent).await?,
     };
+    let mut current = Vec::new();
     for name in names {
         if let Some((dentry, since)) = unless_collected(view.dentry(parent, &name).await)? {
-            add(&name, dentry, since.0, u64::MAX);
+            let since = named_since(view, parent, dentry, since).await?;
+            current.push((name, dentry, since..u64::MAX));
         }
     }
+    for (name, dentry, during) in Box::pin(once_inherited(view, parent, only)).await? {
+        // A file that the fork has never changed has no content of its own.
+        if dentry.is_dir() || !states(view, dentry.ino).await?.is_empty() {
+            add(&name, dentry, during.start, during.end);
+        }
+    }
+    let former = former_names(view, parent, only).await?;
+    for (name, dentry, during) in current.into_iter().chain(former) {
+        add(&name, dentry, during.start, during.end);
+    }
+    Ok(entries)
+}
+
+/// A name, its entry, and the revisions in which a directory had it.
+type Held = (String, DentryRecord, Range<u64>);
+
+/// Returns the names in the history of a directory.
+async fn former_names(view: View<'_>, parent: u64, only: Option<&str>) -> Result<Vec<Held>> {
+    let ended = match only {
+        Some(name) => keys::dentry_history_after(parent, name, Revision::ZERO),
+        None => keys::dentries_history(parent, None),
+    };
+    let mut names = Vec::new();
     for row in all(view, ended).await? {
         let (name, end) =
             keys::parse_dentry_history(&row.key).ok_or_else(|| unreadable("former name"))?;
         let ended: Ended = records::decode(row.value.bytes)?;
-        let since = ended.since;
-        add(name, records::decode(ended.into_known())?, since, end.0);
+        let since = Revision(ended.since);
+        let dentry = records::decode(ended.into_known())?;
+        let since = named_since(view, parent, dentry, since).await?;
+        names.push((name.to_owned(), dentry, since..end.0));
     }
-    Ok(entries)
+    Ok(names)
+}
+
+/// Returns the inherited names that updates have taken from a directory of a fork. Only the origin's
+/// history has them.
+async fn once_inherited(view: View<'_>, parent: u64, only: Option<&str>) -> Result<Vec<Held>> {
+    let (mut forks, mut dir) = (Vec::new(), parent);
+    while let Some(part) = view.part(dir).await?
+        && view.tree.epoch(&part, None).await?.since != part.since
+    {
+        let source = part.source_of(dir);
+        forks.push((part, dir));
+        dir = source;
+    }
+    let mut names = Vec::new();
+    while let Some((part, dir)) = forks.pop() {
+        names.extend(former_names(view, part.source_of(dir), only).await?);
+        for held in std::mem::take(&mut names) {
+            names.extend(as_inherited(view, &part, dir, held).await?);
+        }
+    }
+    Ok(names)
+}
+
+/// Translates a former name of the origin, if the fork's directory `dir` had it until an update.
+async fn as_inherited(view: View<'_>, part: &Part, dir: u64, held: Held) -> Result<Option<Held>> {
+    let (name, dentry, during) = held;
+    let Some(ino) = part
+        .shown(dentry.ino)
+        .filter(|_| during.end > part.base().0)
+    else {
+        return Ok(None);
+    };
+    let Some(Revision(end)) = view.tree.update_with(part, Revision(during.end)).await? else {
+        return Ok(None);
+    };
+    let before = view.as_of(Revision(end - 1));
+    // If that state has been collected, a snapshot may still have an earlier one.
+    let was = none_if(Kind::NotFound, before.dentry(dir, &name).await)?;
+    let had_it = was.is_none_or(|was| was.is_some_and(|(it, _)| it.ino == ino));
+    Ok(had_it.then_some((name, DentryRecord { ino, ..dentry }, during.start..end)))
+}
+
+/// Returns since when an entry may have had its name. An inherited name carries the revision of an update
+/// of its fork, although a directory can have had entries under it before.
+async fn named_since(
+    view: View<'_>,
+    parent: u64,
+    dentry: DentryRecord,
+    since: Revision,
+) -> Result<u64> {
+    if dentry.is_dir()
+        && let Some(part) = view.part(parent).await?
+        && view.tree.epoch(&part, Some(since)).await?.since == since
+    {
+        return Ok(part.since.0);
+    }
+    Ok(since.0)
 }
 
 pub(super) async fn names_in(view: View<'_>, directory: u64) -> Result<Vec<String>> {

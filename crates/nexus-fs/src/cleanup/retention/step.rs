@@ -19,8 +19,9 @@ use crate::shared::Shared;
 use crate::view::next_key;
 
 /// The key prefixes that a pass scans, in key order: pins, service rows, lineage, names, inodes,
-/// the operation log, deleted S3 versions, undo marks, forks, former hard links and metadata.
-const PARTS: [&[u8]; 11] = [
+/// the operation log, deleted S3 versions, undo marks, the spans of forks' rows, forks, former hard
+/// links, the updates of forks and metadata.
+const PARTS: [&[u8]; 13] = [
     b"P",
     b"R",
     b"a",
@@ -29,8 +30,10 @@ const PARTS: [&[u8]; 11] = [
     b"l",
     HIDDEN_ROWS,
     b"u",
+    b"wo",
     b"wp",
     b"wr",
+    b"wu",
     b"z",
 ];
 /// The most rows and bytes that one step reads. A log record can be a megabyte in size.
@@ -94,8 +97,10 @@ impl Pass<'_> {
             b"l" => self.log_records(page.entries, &mut step).await?,
             HIDDEN_ROWS => self.deleted_versions(page, &mut step).await?,
             b"u" => marks(page.entries, &mut step),
+            b"wo" => self.spans(page.entries, &mut step).await?,
             b"wp" => self.forks(page.entries, &mut step).await?,
             b"wr" => self.former_names(page.entries, &mut step).await?,
+            b"wu" => self.epochs(page.entries, &mut step).await?,
             _ => self.values(page.entries, &mut step).await?,
         }
         Ok((step, Some(next)))

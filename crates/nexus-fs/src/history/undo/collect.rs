@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytes::Bytes;
-use nexus_api::{MOUNT_SESSION, NEEDS_JOB};
+use nexus_api::{MOUNT_SESSION, NEEDS_JOB, proposal_paths};
 use nexus_kernel::{Error, Freshness, Result, Revision, Scan};
 use nexus_macros::compile_once;
 
@@ -102,6 +102,7 @@ impl Session {
             UndoWhat::Range { .. } | UndoWhat::OfActor { .. } => collector.add_span().await?,
         }
         collector.add_merges().await?;
+        collector.leave_out_updated().await?;
         collector.split_trees().await?;
         let Collector {
             mut selection,
@@ -412,7 +413,11 @@ impl Collector<'_> {
                 is_whole = false;
             } else if !self.may_know(change, path, when).await? {
                 (is_whole, is_hidden) = (false, true);
-                self.hiding.extend(scope.root_of(path));
+                // What is only proposed has not changed the shared tree.
+                let is_in_same_tree =
+                    |root: &&str| proposal_paths::contains(root) == proposal_paths::contains(path);
+                self.hiding
+                    .extend(scope.root_of(path).filter(is_in_same_tree));
             } else if scope.root_of(path).is_some() {
                 chosen = Some(path);
             }

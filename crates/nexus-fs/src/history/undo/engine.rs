@@ -20,6 +20,7 @@ use super::selection::DeletedTree;
 use super::texts::Texts;
 use super::times::renew_times;
 use super::units::Units;
+use super::updates::is_overtaken;
 use super::work::{Attempt, FinalPlan, Outcome, Work};
 use crate::cleanup::purge::BEGUN;
 use crate::cleanup::retention::collected;
@@ -40,6 +41,9 @@ impl Work<'_> {
         Box::pin(async move {
             let mut tx = Tx::begin(&session.caller, attempt);
             tx.depends_on_path();
+            if Box::pin(is_overtaken(session, self.ours)).await? {
+                return Ok(Attempt::Lost);
+            }
             if let Some(preview) = self.preview {
                 tx.show(preview);
             }

@@ -134,6 +134,7 @@ impl<'j> Job<'j> {
         mut progress: UndoProgress,
         checkpoint: &'j dyn Checkpoint<UndoProgress>,
     ) -> Result<Self> {
+        selection.is_final = true;
         let partition = Partition::of(session, &mut selection).await?;
         let mut outstanding = HashMap::new();
         for touch in &selection.touches {

@@ -10,6 +10,7 @@ pub(super) enum Remains {
     OtherZone,
     Border,
     Merged,
+    Updated,
     Repository,
     Deleted,
     NameTaken,
@@ -49,6 +50,11 @@ impl Remains {
                 "merged",
                 "the selected work was merged here from a fork, and cannot be told apart from the \
                  rest of that merge; merge the fork again now that it is undone there, or undo the merge",
+            ),
+            Self::Updated => (
+                "updated",
+                "the fork has been updated since this change, which cannot be taken back apart from what \
+                 its origin has; change the entry by hand, or undo the merge that took it there",
             ),
             Self::Repository => (
                 "repository",

@@ -16,6 +16,7 @@ use super::comparison::Comparison;
 use super::limits::Extent;
 use super::meanwhile::Meanwhile;
 use super::selection::Selection;
+use super::updates::check_restorable;
 use super::work::Choices;
 use super::{OnConflict, UndoReport};
 use crate::path;
@@ -36,7 +37,8 @@ impl Session {
     /// - `NotFound` if the path exists neither at that point nor now, or history does not reach
     ///   back to the point.
     /// - `InvalidArgument` if a selected path is not below `path`.
-    /// - `Conflict` if a directory above the path has moved, or a file has taken its name.
+    /// - `Conflict` if a directory above the path has moved, a file has taken its name, or a fork
+    ///   has been updated since the point.
     /// - `PermissionDenied` if the caller could not make one of the changes directly.
     /// - `LimitExceeded` if the changes do not fit in one commit.
     pub fn restore<'a>(
@@ -142,7 +144,9 @@ impl Restoration {
                 .add_seed(self, seed, self.seeds.iter().any(above))
                 .await?;
         }
-        comparison.walk().await
+        let selection = comparison.walk().await?;
+        check_restorable(session, point, &selection.touches).await?;
+        Ok(selection)
     }
 }
 

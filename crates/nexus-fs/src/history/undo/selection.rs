@@ -8,6 +8,7 @@ use nexus_tree::mounts::Authors;
 
 use super::meanwhile::Meanwhile;
 use super::timeline::IMPLIED;
+use super::updates::check_restorable;
 use super::{UndoRemainder, UndoReport};
 use crate::history::activity::moved_from;
 use crate::history::hidden_versions::is_note;
@@ -119,6 +120,10 @@ pub(super) struct Selection {
     pub remaining: BTreeSet<UndoRemainder>,
     pub actors: BTreeSet<String>,
     pub authors: Authors,
+    /// For an undo, the revision up to which the [updates](super::updates) of forks were considered.
+    pub updates_until: Revision,
+    /// Whether the selection is used for several commits, and so is not made again for each attempt.
+    pub is_final: bool,
 }
 
 impl Selection {
@@ -205,10 +210,13 @@ impl Part<'_> {
     }
 
     /// Checks that the history that was read had not been collected. This works after reading,
-    /// because the floor rises before rows are deleted.
+    /// because the floor rises before rows are deleted. An update of a fork ends its history too.
     pub(super) async fn check_readable(&self, session: &Session) -> Result<()> {
         match (self.selection.point, self.operations.first()) {
-            (Some(point), _) => session.zone.check_readable(point).await,
+            (Some(point), _) => {
+                session.zone.check_readable(point).await?;
+                Box::pin(check_restorable(session, point, self.touches)).await
+            }
             (None, Some(first)) => session.check_reaches_back_to(*first).await,
             (None, None) => Ok(()),
         }

@@ -110,7 +110,9 @@ async fn a_review_shows_the_result_inside_a_renamed_directory() {
 
 #[tokio::test]
 async fn a_review_is_paged_and_names_what_it_does_not_show() {
-    let (_zone, files) = forked(&[Write("a", "\0\u{1}\0\0\u{2}"), Write("b", "b\n")]).await;
+    let (_zone, files) = forked(&[Write("b", "b\n")]).await;
+    let (binary, options) = (b"\xff\0\x01".to_vec(), nexus_fs::WriteOptions::default());
+    files.write("/f/a", binary.into(), options).await.unwrap();
     put(&files, "/f/c", &"x".repeat(DIFF_BYTES_MAX as usize + 1)).await;
     let mut request = ask!(ReviewMerge {
         fork: "/f".into(),

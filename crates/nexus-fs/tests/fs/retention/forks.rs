@@ -105,6 +105,30 @@ async fn an_updated_fork_keeps_only_what_it_still_needs() {
     assert_eq!(kept.rows("P").await, 0);
 }
 
+#[tokio::test]
+async fn a_snapshot_just_before_an_update_keeps_the_old_base() {
+    let kept = Kept::new().await;
+    kept.write("/d/f", "made").await;
+    fork(&kept.files, "/d", "/fork").await;
+    for step in ["first", "second"] {
+        kept.write("/d/f", step).await;
+        if step == "second" {
+            let new = NewSnapshot {
+                name: Some("then".to_owned()),
+                ..NewSnapshot::default()
+            };
+            kept.files.create_snapshot("/", new).await.unwrap();
+        }
+        let fork = "/fork".to_owned();
+        let updated = kept.files.update_fork(nexus_api::ask!(UpdateFork { fork }));
+        updated.await.unwrap();
+    }
+    kept.keep("/**", Some(HOUR), Some(1)).await;
+    kept.let_go().await;
+    let then = At::Snapshot("then".into());
+    assert_eq!(text_at(&kept.files, "/fork/f", then).await, "first");
+}
+
 /// What left a fork outlives it, and what the fork was made from, with all that it shows.
 #[tokio::test]
 async fn a_file_that_left_a_fork_is_whole_when_that_has_gone() {

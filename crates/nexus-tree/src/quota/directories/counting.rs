@@ -6,7 +6,8 @@ use std::sync::Arc;
 use nexus_api::Quota;
 use nexus_kernel::{Freshness, Result};
 
-use crate::forks::WHITEOUT;
+use super::Turn;
+use crate::forks::{Part, WHITEOUT, part_of};
 use crate::keys;
 use crate::quota::{Load, Meter};
 use crate::records::{self, InodeRecord};
@@ -39,12 +40,32 @@ impl Tree {
 
     /// Counts all directories with a quota again, after a commit that had no reservation.
     pub async fn recount_directories(&self) -> Result<()> {
-        let quotas = &self.quotas.directories;
-        let turn = quotas.turn().await;
-        for (dir, meter) in &quotas.marks().meters {
-            turn.freeze([*dir].into()).await;
-            let held = self.load_of(*dir).await?;
-            meter.state.lock().held = held;
+        let turn = self.quotas.directories.turn().await;
+        self.recount(&turn, self.limited_directories()).await
+    }
+
+    /// Counts the directories with a quota below the root of a fork again. An update charges only that
+    /// root and the directories above it.
+    pub async fn recount_inside(&self, fork: &Part) -> Result<()> {
+        let marks = self.quotas.directories.marks();
+        // A frozen directory may be about to get its quota.
+        let mut dirs = Vec::from_iter(marks.meters.keys().chain(&marks.frozen).copied());
+        dirs.retain(|dir| fork.is_with(part_of(*dir)) && *dir != fork.root());
+        if dirs.is_empty() {
+            return Ok(());
+        }
+        let turn = self.quotas.directories.turn().await;
+        self.recount(&turn, dirs).await
+    }
+
+    async fn recount(&self, turn: &Turn<'_>, dirs: Vec<u64>) -> Result<()> {
+        let marks = self.quotas.directories.marks();
+        for dir in dirs {
+            if let Some(meter) = marks.meters.get(&dir) {
+                turn.freeze([dir].into()).await;
+                let held = self.load_of(dir).await?;
+                meter.state.lock().held = held;
+            }
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_api::{ForkUpdate, UpdateFork};
-use nexus_kernel::{Error, Kind, Op, Result, Revision};
+use nexus_kernel::{Error, Guard, Kind, Op, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::{Action, Context};
 
@@ -37,6 +37,7 @@ use crate::view::View;
 mod borders;
 mod conflicts;
 mod rebase;
+mod restrictions;
 
 use rebase::Rebase;
 
@@ -171,6 +172,12 @@ impl<'r> Job<'r> {
         let Some(committed) = Box::pin(tx.commit(request.durability)).await? else {
             return Ok(None);
         };
+        // The count must finish even if the caller goes away, and cannot fail the commit any more.
+        let zone = Arc::clone(&session.zone);
+        let counting = tokio::spawn(async move { zone.recount_inside(&part).await });
+        if let Ok(Err(error)) = counting.await {
+            tracing::warn!(%error, "the quotas in a fork were not counted again after its update");
+        }
         (report.base, report.revision) = (sides.merged, Some(committed.revision));
         Ok(Some(report))
     }
@@ -240,6 +247,7 @@ impl<'r> Job<'r> {
         let (mut merged, mut rebase) = (Merged::default(), Rebase::new(sides));
         if !self.request.discard {
             merged = Box::pin(self.merge(trial, sides, texts)).await?;
+            Box::pin(restrictions::check_moves(trial, sides)).await?;
             Box::pin(rebase.read(trial, &merged, rows)).await?;
         }
         let mut kept = Vec::new();
@@ -366,7 +374,13 @@ async fn move_pins(tx: &mut Tx<'_>, sides: &Sides<'_>, kept: &[ConflictRecord]) 
     let ancestors = kept.iter().filter(|it| it.base != 0);
     let ancestors = ancestors.map(|it| Revision(it.base));
     pins.extend(ancestors.map(|at| (at, keys::conflict_pin(at, fork))));
-    let until = tree.revision().await?.0;
+    // A snapshot keeps the old base only if it is before the end of that pin.
+    let mut until = tree.revision().await?;
+    let pins_from = |at| keys::pins_between(at, Revision::MAX);
+    if tree.first_row(pins_from(until)).await?.is_some() {
+        until = until.next();
+    }
+    tx.add_guard(Guard::RangeEmpty(pins_from(until)));
     for old in tree.pins_of_fork(part).await? {
         let (at, pin) = &old;
         if pins.contains(&old) || *pin == keys::pin(part.since, "") {
@@ -376,7 +390,7 @@ async fn move_pins(tx: &mut Tx<'_>, sides: &Sides<'_>, kept: &[ConflictRecord]) 
             tx.also(Op::Delete(old.1));
         } else if tx.view().get(pin).await?.is_some() {
             // The fork's earlier states still inherit from this base.
-            tx.also(Op::Put(old.1, records::encode(&Pin { until })));
+            tx.also(Op::Put(old.1, records::encode(&Pin { until: until.0 })));
         }
     }
     for (at, pin) in pins {

@@ -11,6 +11,7 @@ use nexus_kernel::{Error, Result};
 use super::super::pending::is_silent;
 use super::super::sides::Sides;
 use super::Merged;
+use super::restrictions::restricts;
 use crate::forks::part_of;
 use crate::forks::rows::{Overrides, OwnRows, Place, state_in};
 use crate::records::{DentryRecord, InodeRecord, unreadable};
@@ -193,6 +194,10 @@ impl<'s, 'a> Rebase<'s, 'a> {
             return Ok(());
         };
         let (theirs, is_created) = (&theirs.record, self.created.contains(&ino));
+        // In a run fork, an entry with another number would lose the restriction of its original.
+        if !is_created && restricts(self.sides, vec![ino]).await? {
+            return Ok(());
+        }
         let is_free = self.is_free(own, theirs).await?;
         if !is_free && !is_created {
             return Ok(());
