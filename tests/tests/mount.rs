@@ -4,12 +4,15 @@
 //! They need root and `/dev/fuse`. xtask skips them on a machine that does not provide
 //! these.
 
+mod accepting;
 mod attributes;
 mod budgets;
 mod drive;
 mod flushes;
 mod kills;
 mod large_directory;
+mod proposed_commits;
+mod proposed_repacks;
 mod proposing;
 mod remote;
 mod sandboxes;

@@ -46,7 +46,7 @@ fn an_agent_sees_the_tree_that_its_changes_would_make_and_others_see_none_of_it(
         assert_eq!(tree(&agent), tree(&plain.cli()));
         assert_eq!(ok(&agent, "cat /link"), "two");
         assert_eq!(tree(&admin), before);
-        for line in ["log", "activity", "workspaces forks /"] {
+        for line in ["log", "sessions", "workspaces forks /"] {
             let shown = ok(&admin, line);
             assert!(
                 !shown.contains("proposal") && !shown.contains("/co/new"),

@@ -7,6 +7,7 @@ mod blame;
 mod complete;
 mod deleted;
 mod large;
+mod sessions;
 pub(crate) mod team;
 
 fn write_as(http: &Http, session: &str, path: &str, content: &str) -> u64 {

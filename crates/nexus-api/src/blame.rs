@@ -107,8 +107,8 @@ pub struct LineMerge {
 /// Why history could not be followed further.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct BlameCut {
-    /// The cause, for programs: `collected`, `hidden`, `limit`, `not_text` or `zone`. Later releases may
-    /// add causes.
+    /// The cause, for programs: `collected`, `hidden`, `limit`, `not_text`, `update` or `zone`. Later
+    /// releases may add causes.
     pub cause: String,
     /// An explanation for people.
     pub message: String,

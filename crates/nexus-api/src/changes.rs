@@ -241,6 +241,9 @@ pub struct Edited {
     pub revision: Option<Revision>,
     /// Why the edits were not applied, and what to do about it.
     pub problem: Option<String>,
+    /// Human-readable warnings about new characters that are written in a guessed code page.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// How far the change had been replicated when it was acknowledged. Absent in a strong zone, where
     /// a majority of the copies has every acknowledged change.
     pub replication: Option<crate::sites::ReplicationLevel>,

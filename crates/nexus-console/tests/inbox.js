@@ -54,7 +54,7 @@ test("a person accepts what an agent has proposed over MCP in three clicks", asy
 });
 
 test("nothing unseen is accepted, and the rest is sent back and rejected", async () => {
-  const agent = await propose("hasty", { "/shop/good": "wanted\n", "/shop/blob": "\0\x01" });
+  const agent = await propose("hasty", { "/shop/good": "wanted\n", "/shop/blob": new Uint8Array([255, 0]) });
   await page.see("The content of 1 file cannot be shown");
   await agent.write({ "/shop/late": MARKUP });
   await page.use("Accept all");

@@ -2,9 +2,9 @@
 //!
 //! This module opens and closes them. `serving` leads a key's requests into its fork, and `following`
 //! keeps that fork up to date. `waiting`, `reviewing` and `deciding` are the stages of its review, for
-//! which `survey` finds the changes and `records` stores the state.
+//! which `survey` finds the changes and `records` stores the outcome. `state` holds the data of all of them.
 
-use std::collections::HashMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,11 +14,8 @@ use nexus_fs::{At, Ino};
 use nexus_kernel::{Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::helpers::none_if;
-use nexus_service_api::{Context, Principal, Service, Settings};
-use nexus_services::register::{Register, Registered};
+use nexus_service_api::{Context, Principal};
 use nexus_services::task::run_to_completion;
-use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
@@ -27,105 +24,27 @@ use crate::site::Site;
 use crate::transport::calls::Call;
 use crate::transport::messages::ForkCall;
 
+mod activity;
 mod borders;
 mod deciding;
 mod following;
+mod git_refs;
 mod records;
+mod review;
 mod reviewing;
 mod serving;
 mod stalls;
+pub(crate) mod state;
 mod survey;
 mod waiting;
+mod writers;
+
+use state::ProposalRecord;
 
 /// An empty proposal is closed after this long without a request. It must outlast the pauses of an upload.
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// A mount or a watch uses its proposal more often than this.
 pub(crate) const IN_USE: Duration = Duration::from_secs(90);
-
-/// A proposal that has a fork. Its row is named by its id, which is that of its key.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct ProposalRecord {
-    /// The principal whose request opened it, as `kind:id`.
-    pub author: String,
-    /// The principal that the author has its rights from, if its key is a delegated one.
-    pub delegator: Option<String>,
-    /// When it was opened, in nanoseconds.
-    pub created: i64,
-}
-
-impl Registered for ProposalRecord {
-    const SERVICE: Service = Service {
-        name: "proposals",
-        secret: false,
-    };
-    const NOUN: &'static str = "proposal";
-}
-
-/// The proposals of a zone.
-pub(crate) struct Proposals {
-    pub records: Register<ProposalRecord>,
-    reviews: Register<records::Review>,
-    live: Mutex<HashMap<String, Arc<Live>>>,
-    stalls: stalls::Stalls,
-}
-
-/// What is known of a proposal only in memory.
-struct Live {
-    /// Held while the proposal is opened, closed or decided.
-    turn: Arc<tokio::sync::Mutex<()>>,
-    /// When it was last used, and its top directory if its fork is known to be complete.
-    state: Mutex<(Instant, Option<Ino>)>,
-    activity: waiting::Activity,
-}
-
-impl Live {
-    /// Puts off the closing of the proposal, and returns its top directory.
-    fn touch(&self) -> Option<Ino> {
-        let mut state = self.state.lock();
-        state.0 = Instant::now();
-        state.1
-    }
-
-    /// Makes further requests wait for the turn, if there has been none for so long.
-    fn retire(&self, idle: Duration) -> bool {
-        let mut state = self.state.lock();
-        let is_idle = state.0.elapsed() >= idle;
-        state.1 = state.1.filter(|_| !is_idle);
-        is_idle
-    }
-}
-
-impl Proposals {
-    pub(crate) async fn open(settings: &dyn Settings) -> Result<Self> {
-        Ok(Self {
-            records: Register::open(settings).await?,
-            reviews: Register::open(settings).await?,
-            live: Mutex::default(),
-            stalls: stalls::Stalls::default(),
-        })
-    }
-
-    fn live(&self, id: &str) -> Arc<Live> {
-        let mut all = self.live.lock();
-        if let Some(live) = all.get(id) {
-            return Arc::clone(live);
-        }
-        let live = Arc::new(Live {
-            turn: Arc::default(),
-            state: Mutex::new((Instant::now(), None)),
-            activity: waiting::Activity::default(),
-        });
-        all.insert(id.to_owned(), Arc::clone(&live));
-        live
-    }
-
-    /// Frees the memory of the closed proposals that no request is about to open.
-    fn forget_closed(&self) {
-        let records = self.records.all();
-        let mut all = self.live.lock();
-        all.retain(|id, live| records.contains_key(id) || Arc::strong_count(live) > 1);
-    }
-}
 
 #[compile_once]
 impl Site {
@@ -186,6 +105,7 @@ impl Site {
                 author: who.principal.actor(),
                 delegator: delegation.map(|chain| chain.from.actor()),
                 created: state.clock.now().0,
+                writers: BTreeSet::new(),
             };
             state
                 .proposals

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use nexus_api::{MountFilter, Role, ZoneMount};
+use nexus_api::{MountFilter, Role, ZoneMount, proposal_paths};
 use nexus_client::Client;
 use nexus_service_api::{Revocation, Service, guest};
 use nexus_services::register::Registered;
@@ -132,7 +132,7 @@ impl MountRecord {
         ZoneMount {
             path,
             source: match self.label() {
-                Some(label) => format!("{label}:{}", self.directory),
+                Some(label) => format!("{label}:{}", proposal_paths::ordinary(&self.directory)),
                 None => self.directory.clone(),
             },
             read_only: self.read_only,

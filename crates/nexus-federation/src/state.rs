@@ -18,7 +18,7 @@ use crate::incarnations::{Incarnation, SETTING};
 use crate::mounts::accounts::Accounts;
 use crate::mounts::rules::Inheritance;
 use crate::mounts::topology::Topology;
-use crate::proposals::Proposals;
+use crate::proposals::state::Proposals;
 use crate::records::{
     Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord, Target,
 };

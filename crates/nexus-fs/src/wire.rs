@@ -48,6 +48,7 @@ conversions! {
     }
     edited: Edited => api::Edited {
         replication: None,
+        warnings: edited.warnings(),
         matches: each(edited.matches),
         stat: edited.stat.into(),
         ..edited.{applied, diff, revision, problem}

@@ -7,8 +7,8 @@ use nexus_types::Ino;
 use rustix::fs::FallocateFlags;
 
 use crate::bridge::FuseResult;
+use crate::credentials::Credentials;
 use crate::mounted::Core;
-use crate::set_ids::Credentials;
 use crate::volume::VolumeFile;
 
 /// The number of zero bytes in one write.

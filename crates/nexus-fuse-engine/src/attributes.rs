@@ -7,8 +7,8 @@ use nexus_kernel::Timestamp;
 use nexus_types::{FileKind, Ino, QuotaKind, QuotaUse, SetAttributes, SpecialFile, Stat};
 
 use crate::bridge::FuseResult;
+use crate::credentials::Credentials;
 use crate::mounted::Core;
-use crate::set_ids::Credentials;
 
 const BLOCK_BYTES: u32 = 4096;
 /// The unit of `st_blocks`, which does not depend on the block size.

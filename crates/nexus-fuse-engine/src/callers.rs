@@ -28,8 +28,6 @@ const KNOWN_MAX: usize = 1024;
 const PROC_TIMEOUT: Duration = Duration::from_millis(50);
 const PROC_WAITS_MAX: usize = 40;
 const STATUS_BYTES_MAX: u64 = 4 << 10;
-/// Enough for a status that lists the 65,536 groups that Linux allows.
-const STATUS_WITH_GROUPS_BYTES_MAX: u64 = 1 << 20;
 const ENVIRONMENT_BYTES_MAX: u64 = 256 << 10;
 
 /// A cache of recent callers, each with the `Core` that attributes changes to it.
@@ -102,15 +100,6 @@ fn own_thread() -> Option<u32> {
 fn is_blocked(thread: u32) -> bool {
     read(thread, "status", STATUS_BYTES_MAX)
         .is_ok_and(|status| String::from_utf8_lossy(&status).contains("State:\tD"))
-}
-
-/// Returns whether a thread has a supplementary group. A thread that `/proc` does not show has none.
-pub(crate) fn has_supplementary_group(thread: u32, gid: u32) -> bool {
-    let status = read(thread, "status", STATUS_WITH_GROUPS_BYTES_MAX).unwrap_or_default();
-    let status = String::from_utf8_lossy(&status);
-    let groups = status.lines().find_map(|line| line.strip_prefix("Groups:"));
-    let mut groups = groups.unwrap_or_default().split_whitespace();
-    groups.any(|group| group.parse::<u32>() == Ok(gid))
 }
 
 /// Reads the name and session of a process. Either may be missing, because the process may have

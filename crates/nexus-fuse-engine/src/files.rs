@@ -18,9 +18,9 @@ use parking_lot::Mutex;
 use rustix::fs::OFlags;
 
 use crate::bridge::{FuseResult, RequestError};
+use crate::credentials::Credentials;
 use crate::mounted::Core;
 use crate::names::{Creator, text};
-use crate::set_ids::Credentials;
 use crate::volume::VolumeFile;
 
 mod passthrough;

@@ -20,12 +20,12 @@ use tokio::sync::watch;
 use crate::attributes::Changes;
 use crate::bridge::Bridge;
 use crate::callers::Callers;
+use crate::credentials::Credentials;
 use crate::files::writes;
 use crate::locks::{answer_lock, fcntl, flock};
 use crate::mounted::Core;
 use crate::names::{Creator, key};
 use crate::replies::{Plus, done, opened, sized};
-use crate::set_ids::Credentials;
 
 mod locking;
 

@@ -34,6 +34,7 @@ mod attributes;
 mod bridge;
 mod callers;
 mod coherence;
+mod credentials;
 mod errno;
 mod facts;
 mod files;

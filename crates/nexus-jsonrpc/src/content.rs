@@ -273,6 +273,9 @@ pub(crate) async fn edit(call: &Call, request: Edits) -> Outcome {
         "size": stat.size,
         "modified_at": stat.modified_at,
     });
+    if !edited.warnings.is_empty() {
+        result["warnings"] = edited.warnings.into();
+    }
     if let Some(level) = edited.replication {
         result["replication"] = level.as_str().into();
     }

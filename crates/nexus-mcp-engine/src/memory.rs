@@ -317,11 +317,11 @@ async fn insert(call: &Call<'_>, place: &MemoryPath, line: usize, text: &str) ->
         }
         lines.insert(line, text.trim_end_matches('\n'));
         let new = line_endings::restore(body, &(lines.join("\n") + "\n"));
-        Ok((format!("{mark}{new}"), ()))
+        let said = format!("The file {} has been edited.", place.requested);
+        Ok((format!("{mark}{new}"), said))
     };
     let inserted = rewrite(call, &place.path, change).await;
-    inserted.map_err(|error| place.missing(error, no_such_path))?;
-    Ok(format!("The file {} has been edited.", place.requested))
+    inserted.map_err(|error| place.missing(error, no_such_path))
 }
 
 async fn delete(call: &Call<'_>, place: &MemoryPath) -> Result<String> {

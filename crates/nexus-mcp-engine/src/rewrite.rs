@@ -38,17 +38,20 @@ pub(crate) async fn whole_text(call: &Call<'_>, path: &str) -> Result<TextFile> 
 }
 
 /// Replaces a file's text with the result of `change`, and starts again if another writer came
-/// first. Returns the second value from `change`.
-pub(crate) async fn rewrite<T>(
+/// first. Returns the second value from `change`, followed by any warning about the encoding.
+pub(crate) async fn rewrite(
     call: &Call<'_>,
     path: &str,
-    change: impl Fn(&str) -> Result<(String, T)>,
-) -> Result<T> {
+    change: impl Fn(&str) -> Result<(String, String)>,
+) -> Result<String> {
     for _ in 0..TRIES_MAX {
         let file = whole_text(call, path).await?;
-        let (changed, said) = change(&file.text)?;
+        let (changed, mut said) = change(&file.text)?;
         if changed == file.text {
             return Ok(said);
+        }
+        if let Some(warning) = file.encoding.warning(&file.text, &changed) {
+            said.extend(["\nWarning: ", &warning]);
         }
         let precondition = file.unchanged();
         let options = ask!(WriteOptions { precondition });

@@ -18,7 +18,7 @@ pub(crate) struct TextFile {
     /// The text, including its byte order mark if it has one.
     pub(crate) text: String,
     pub(crate) etag: Option<Etag>,
-    encoding: Encoding,
+    pub(crate) encoding: Encoding,
 }
 
 impl TextFile {

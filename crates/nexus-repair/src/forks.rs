@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Result, Revision};
-use nexus_tree::forks::epochs::{SpanRecord, UpdateRecord};
-use nexus_tree::forks::{PartRecord, in_part, is_forked, part_of};
+use nexus_tree::forks::epochs::SpanRecord;
+use nexus_tree::forks::{PartRecord, UpdateRecord, in_part, is_forked, part_of};
 use nexus_tree::keys;
 use nexus_tree::path::DEPTH_MAX;
 use nexus_tree::records::{DentryRecord, Ended, InodeRecord, decode, encode};

@@ -49,15 +49,29 @@ pub struct Comparable {
 }
 
 impl Comparable {
-    /// Prepares an old and a new content, of which an absent one is empty. `parsed` has the parser's
-    /// result for each that has a [`document_format`]. Returns `None` if the contents are best
-    /// compared as they are, because they are UTF-8 or binary.
+    /// Prepares an old and a new content, which is empty if its file does not exist. `parsed` has the
+    /// parser's result for each that has a [`document_format`]. Returns `None` if the contents are
+    /// best compared as they are, because they are UTF-8 or binary.
     #[must_use]
-    pub fn of(contents: [&[u8]; 2], parsed: [Option<Parsed>; 2]) -> Option<Self> {
-        match parsed {
-            [None, None] => Self::of_texts(contents),
-            parsed => Some(Self::of_documents(contents, parsed)),
+    pub fn of(
+        contents: [&[u8]; 2],
+        exists: [bool; 2],
+        parsed: [Option<Parsed>; 2],
+    ) -> Option<Self> {
+        if parsed.iter().all(Option::is_none) {
+            return Self::of_texts(contents);
         }
+        let other = (0..2).find(|side| exists[*side] && parsed[*side].is_none());
+        let mut own = Self::of_documents(contents, parsed);
+        if let Some(side) = other {
+            let what = match contents[side].is_empty() {
+                true => "is empty (0 bytes), so it is damaged or was not written yet",
+                false => "is damaged, or is not a document",
+            };
+            own.notes
+                .insert(0, format!("The {} version {what}.", SIDES[side]));
+        }
+        Some(own)
     }
 
     fn of_documents(contents: [&[u8]; 2], parsed: [Option<Parsed>; 2]) -> Self {

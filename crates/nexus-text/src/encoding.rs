@@ -1,6 +1,8 @@
 //! Decodes text files, and encodes them again without changing a byte that was not edited.
 
-use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use std::collections::BTreeMap;
+
+use encoding_rs::{ISO_2022_JP, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 pub(crate) mod detect;
 
@@ -44,6 +46,26 @@ impl Encoding {
         is_exact.then(|| text.into_owned())
     }
 
+    /// Returns a warning if changing `old` to `new` adds a character whose bytes depend on a guess.
+    #[must_use]
+    pub fn warning(self, old: &str, new: &str) -> Option<String> {
+        if !self.is_code_page() {
+            return None;
+        }
+        let mut added = BTreeMap::<char, i64>::new();
+        for (text, step) in [(old, -1), (new, 1)] {
+            for character in text.chars().filter(|it| !it.is_ascii()) {
+                *added.entry(character).or_default() += step;
+            }
+        }
+        let (character, _) = added.into_iter().find(|(_, count)| *count > 0)?;
+        Some(format!(
+            "the file's encoding was guessed to be {}; if it is another, new characters such as \
+             {character:?} will be read wrongly, so undo the edit and convert the file to UTF-8",
+            self.name()
+        ))
+    }
+
     /// Encodes a text.
     ///
     /// # Errors
@@ -85,6 +107,9 @@ impl Decoded {
     /// and for text that is damaged or mixes encodings.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Option<Self> {
+        if detect::is_iso_2022(bytes) {
+            return Self::with(Encoding(ISO_2022_JP), bytes);
+        }
         Self::unicode(bytes).or_else(|| {
             (detect::is_legacy_text(bytes) && detect::is_in_code_page(bytes))
                 .then(|| Self::with(Encoding(detect::code_page(bytes)), bytes))?

@@ -7,6 +7,7 @@
 //! whiteout, as in overlayfs. [`pins`] keep the history that a fork needs readable. An update
 //! advances the base ([`epochs`]).
 
+mod bases;
 pub mod epochs;
 pub mod known;
 pub mod numbers;
@@ -16,6 +17,6 @@ pub mod rows;
 mod runs;
 pub mod shown;
 
-pub use epochs::{Baseline, Epoch};
+pub use bases::{Baseline, Epoch, UpdateRecord};
 pub use numbers::{PART_SHIFT, PARTS_KEPT, WHITEOUT, in_part, is_forked, part_of};
 pub use parts::{Part, PartRecord};

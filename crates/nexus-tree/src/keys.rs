@@ -47,7 +47,7 @@
 //! | `wb` | part of an inode, parent ino, name | as in `d`, for a name whose directory is in another part |
 //! | `wx` | ino | empty; marks a fork's inode as having its own metadata rows |
 //! | `wr` | ino, parent ino, name | empty; a former additional name of an inode |
-//! | `wu` | fork, revision | [`UpdateRecord`](crate::forks::epochs::UpdateRecord): a later base of a fork |
+//! | `wu` | fork, revision | [`UpdateRecord`](crate::forks::UpdateRecord): a later base of a fork |
 //! | `wo` | fork, row key, 0, end revision or 0 | a [span](crate::forks::epochs) in which a fork had that row |
 //! | `wc` | fork, ino, kind | [`ConflictRecord`](crate::forks::epochs::ConflictRecord): a conflict that an update left |
 //! | `wn` | directory ino | a registered workspace |

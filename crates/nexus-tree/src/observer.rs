@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::cache::Changing;
 use crate::floor::Floor;
-use crate::forks::epochs::UpdateRecord;
+use crate::forks::UpdateRecord;
 use crate::quota::Load;
 use crate::tree::{FormatRecord, Tree};
 use crate::{keys, records};

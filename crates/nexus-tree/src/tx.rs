@@ -173,7 +173,7 @@ pub struct Tx<'a> {
     unconditional: bool,
     /// Whether a hook may rewrite the writes, which requires whole-file writes without a handle.
     pub(crate) may_be_rewritten: bool,
-    /// The number that the one new inode of this transaction gets, if a client has reserved it.
+    /// The number that the one new inode of a step gets, if a client or a merge has reserved it.
     pub reserved_ino: Option<u64>,
     /// The time that the directories get whose entries change, if it is earlier than `now`.
     pub entries_changed: Option<Timestamp>,

@@ -28,11 +28,17 @@ fn shared_state(node: &Node<'_>) -> Vec<String> {
         "workspaces",
         "queues",
         "public-links",
-        "webhooks",
         "shares?path=/team",
     ];
     let http = node.http();
-    Vec::from(lists.map(|list| http.get(&format!("/api/v2/{list}")).ok().text()))
+    let mut state = Vec::from(lists.map(|list| http.get(&format!("/api/v2/{list}")).ok().text()));
+    // A webhook's position in the log advances with every commit.
+    let mut webhooks = http.get("/api/v2/webhooks").ok().json();
+    for webhook in webhooks.as_array_mut().unwrap() {
+        webhook["revision"].take();
+    }
+    state.push(webhooks.to_string());
+    state
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn a_mount_shows_its_proposal_and_follows_the_shared_tree() {
     ok(&admin, "write /p/theirs one");
     let mounted = Remote::mount(node.cli_with(&secret));
     let work = "echo two > p/ours && mkdir d && echo new > d/f && cat p/theirs && ls";
-    assert_eq!(sh(mounted.root(), work), "one\nd\np");
+    assert_eq!(sh(mounted.root(), work), "oned\np");
     assert_eq!(ok(&node.cli_with(&secret), "cat /d/f"), "new");
     assert_eq!(ok(&admin, "cat /p/ours"), "one");
     assert_eq!(ok(&admin, "ls /"), "p/");

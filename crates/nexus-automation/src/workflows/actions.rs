@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use nexus_api::path::join;
 use nexus_api::{
     Append, Copy, FileText, ReadText, Remove, Rename, SearchPassages, SetTags, StepState,
     SubmitTask, Task, ZONE_MOUNT, ask,
@@ -22,8 +21,9 @@ use nexus_knowledge::{Knowledge, Requester};
 use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
 use serde_json::{Value, json};
 
-use super::approved::{normal, unchanged};
 use super::definition::Definition;
+use super::fingerprints::{normal, unchanged};
+use super::parameters::path_in;
 use super::run::SESSION;
 use super::runner::{Entry, Runner};
 use super::step::{self, Action, Step};
@@ -62,27 +62,6 @@ pub(super) fn model(context: &ZoneContext) -> Result<&dyn LanguageModel> {
             "a `model` step needs a language model; configure one with the node's setting \
              `model.url`",
         )
-    })
-}
-
-/// Renders the path of a step, which defaults to that of the event.
-pub(super) fn path_in(
-    given: Option<&Template>,
-    workflow: &Definition,
-    scope: &Scope,
-) -> Result<String> {
-    let Some(given) = given else {
-        let path = scope.event()["path"].as_str().map(str::to_owned);
-        return path.ok_or_else(|| {
-            Error::invalid(
-                "the step needs a path because this execution was not triggered by a file",
-            )
-        });
-    };
-    // The path may come from a command's output, which ends in a line break.
-    Ok(match given.text(scope)?.trim_end_matches(['\r', '\n']) {
-        path if path.starts_with('/') => path.to_owned(),
-        path => join(&workflow.directory, path.trim_start_matches("./")),
     })
 }
 

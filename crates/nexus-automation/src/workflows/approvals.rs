@@ -6,8 +6,8 @@ use nexus_kernel::{Error, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::PrincipalKind;
 
-use super::approved::fingerprint;
 use super::engine::EngineCommand;
+use super::fingerprints::fingerprint;
 use super::run::{APPROVALS, ApprovalRequest, Decision, Run};
 use super::{Workflows, names, sources};
 use crate::context::{ListReader, administers, check_may_change, page_size};

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 
 use super::Workflows;
 use super::actions::Attempt;
-use super::approved::Changes;
 use super::arrivals::{Arrivals, Logged};
 use super::definition::Definition;
-use super::run::{Finished, Run};
+use super::parameters::planned;
+use super::run::{Changes, Finished, Run};
 use super::step::{Action, Parse, Step};
-use super::template::{Scope, Template, map_texts};
+use super::template::Scope;
 use super::trees;
 use crate::context::ZoneContext;
 
@@ -129,17 +129,6 @@ impl DryRun<'_> {
         self.steps.push((name, finished));
         Ok(state)
     }
-}
-
-/// Renders the parameters of a step that is not performed. A template that cannot be rendered yet
-/// is left unchanged.
-pub(super) fn planned(action: &Action, scope: &Scope) -> Result<Value> {
-    map_texts(&json!(action), &|text| {
-        let filled = Template::try_from(text.to_owned())
-            .ok()
-            .and_then(|template| template.value(scope).ok());
-        Ok(filled.unwrap_or_else(|| text.into()))
-    })
 }
 
 /// Returns the last commits of each mount that the workflow follows.

@@ -16,17 +16,16 @@
 //! workflows/walks/HASH     how far a workflow has read a directory that arrived
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_api::{RunFailure, RunState, RunStep, StepState, WorkflowRun};
-use nexus_fs::{Fingerprints, ProgressRecords};
+use nexus_fs::{Fingerprint, Fingerprints, ProgressRecords};
 use nexus_kernel::{Error, Result, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::approved::Changes;
 use super::definition::Definition;
 use super::purged::{self, Origin};
 use super::template::{Event, Scope};
@@ -203,6 +202,9 @@ pub(super) struct Finished {
     #[serde(default, skip_serializing_if = "Changes::is_empty")]
     pub approved: Changes,
 }
+
+/// The new fingerprint of each path, or `None` if the approval no longer covers the path.
+pub(super) type Changes = BTreeMap<String, Option<Fingerprint>>;
 
 impl Run {
     pub(super) fn new(

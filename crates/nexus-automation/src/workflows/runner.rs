@@ -16,10 +16,10 @@ use tokio::sync::Semaphore;
 use tracing::Instrument;
 
 use super::actions::Attempt;
-use super::approved::Approved;
 use super::bodies;
 use super::catalog::{Catalog, Enabled};
 use super::command::Sandbox;
+use super::fingerprints::Approved;
 use super::run::{Finished, Question, Run, SESSION};
 use super::step::{Action, Step};
 use super::template::{Scope, percent_encoded};

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::app::App;
 use crate::io::{io_error, is_standard};
 use crate::location::RemotePath;
-use crate::report::{aside, note};
+use crate::report::{aside, note, warn_all};
 use crate::shared_args::DurabilityArgument;
 
 /// The maximum size of a file of edits.
@@ -75,6 +75,7 @@ impl Edit {
             .show_value(&edited, |style| style.diff(&edited.diff))?;
         if !app.out.is_json() {
             edited.matches.iter().for_each(report_match);
+            warn_all(&edited.warnings);
         }
         match edited.problem {
             None => Ok(()),

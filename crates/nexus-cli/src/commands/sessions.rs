@@ -27,6 +27,9 @@ Only the operations that your key may see and that retention has kept are counte
 was removed, moved or copied counts without its contents. If the command stops before the start of
 the log, it prints a warning, and in JSON `complete` is false.
 
+An accepted proposal is logged as a merge, without the agent's session. `nexus log --actor` with the
+agent's name lists those merges.
+
 Examples:
   nexus sessions
   nexus sessions /project --since yesterday

@@ -7,8 +7,8 @@ import { identity } from "../lib/login.js";
 import { go, href } from "../lib/router.js";
 import { choicesFor } from "../review/merge-plan.js";
 import { MergeReview } from "../review/merge-review.js";
-import { reportRevertible } from "../review/outcome.js";
-import { ask, report } from "../ui/overlays.js";
+import { reportRevertible, revertButton } from "../review/outcome.js";
+import { announce, ask, report } from "../ui/overlays.js";
 import { button, pageHead, time, who } from "../ui/parts.js";
 import { empty, notice } from "../ui/states.js";
 import { h } from "../vendor/core.js";
@@ -32,7 +32,12 @@ const sourceOf = (id) => ({
 async function accept(id, reviewed) {
   const { proposal, decision } = await post("proposals/accept", { id, ...reviewed });
   if (!reviewed.only || proposal.state === "empty") go(href("inbox"));
-  reportRevertible(`Accepted ${count(decision.files, "change")}.`, decision.revision ? [decision.revision] : []);
+  const done = `Accepted ${count(decision.files, "change")}.`;
+  const revisions = decision.revision ? [decision.revision] : [];
+  // A warning may name the branch that keeps a commit, so it stays until it is dismissed.
+  if (proposal.warnings.length)
+    announce("warn", printable([done, ...proposal.warnings].join(" ")), revertButton([{ path: undefined, revisions }]));
+  else reportRevertible(done, revisions);
 }
 
 /** @param {Api["Proposal"]} proposal */

@@ -32,7 +32,7 @@ function reportResult(done, text, revert) {
 }
 
 /** @param {ReturnType<typeof partsOf>} parts */
-function revertButton(parts) {
+export function revertButton(parts) {
   const revert = async () => {
     const all = [];
     for (const { path, job, revisions } of parts) {

@@ -9,6 +9,9 @@ use serde_json::Value;
 use super::joined;
 use crate::{broken, fingerprint};
 
+/// The base64 of a data URL or of a Plotly array. In HTML, Plotly escapes each slash.
+const DATA: &str = r#"(;base64,|"bdata": ?")((?:[A-Za-z0-9+/=]|\\u002f){64,})"#;
+
 pub(crate) fn text(json: &str) -> Result<String> {
     let notebook: Value = serde_json::from_str(json).map_err(|why| broken("notebook", why))?;
     let cells = notebook["cells"].as_array();
@@ -16,7 +19,7 @@ pub(crate) fn text(json: &str) -> Result<String> {
     let cells = cells.ok_or_else(|| broken("notebook", "it has no cells"))?;
     let mut writer = Writer {
         text: String::new(),
-        data_url: Regex::new(";base64,([A-Za-z0-9+/=]{64,})").expect("valid"),
+        data: Regex::new(DATA).expect("valid"),
     };
     for cell in cells {
         // Cells have no numbers, so that a new cell does not change all later ones.
@@ -45,7 +48,7 @@ pub(crate) fn text(json: &str) -> Result<String> {
 
 struct Writer {
     text: String,
-    data_url: Regex,
+    data: Regex,
 }
 
 impl Writer {
@@ -57,11 +60,14 @@ impl Writer {
     }
 
     fn without_data(&self, text: &str) -> String {
-        let replace = |found: &Captures<'_>| match STANDARD.decode(&found[1]) {
-            Ok(bytes) => format!(";{}", fingerprint(&bytes)),
-            Err(_) => found[0].to_owned(),
+        let replace = |found: &Captures<'_>| {
+            let start = found[1].trim_end_matches("base64,");
+            match STANDARD.decode(found[2].replace(r"\u002f", "/")) {
+                Ok(bytes) => format!("{start}{}", fingerprint(&bytes)),
+                Err(_) => found[0].to_owned(),
+            }
         };
-        self.data_url.replace_all(text, replace).into_owned()
+        self.data.replace_all(text, replace).into_owned()
     }
 
     fn fields(&mut self, path: &str, object: &Value, skipped: &[&str]) {
@@ -104,7 +110,7 @@ impl Writer {
     }
 }
 
-/// Returns whether a field holds the text of a stream, or the data of a media type.
+/// Returns whether a field holds the text of a stream, the data of a media type, or a Plotly array.
 fn is_content(key: &str) -> bool {
-    key == "text" || key.contains('/')
+    key == "text" || key == "bdata" || key.contains('/')
 }

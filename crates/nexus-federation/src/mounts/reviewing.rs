@@ -16,6 +16,7 @@ use nexus_service_api::guest::mount_ended;
 
 use crate::mounts::forking::mapping;
 use crate::mounts::mapping::rebase;
+use crate::mounts::names;
 use crate::mounts::space::Point;
 use crate::records::MountRecord;
 use crate::site::Site;
@@ -243,6 +244,11 @@ impl Site {
         if refusal.is_some() {
             review.hidden += std::mem::take(&mut review.total);
             (review.entries, review.backups, review.unresolved) = (Vec::new(), Vec::new(), 0);
+        }
+        // This call does not pass the subzone's entrance, which takes the first step for a name.
+        let entries = review.entries.iter_mut();
+        for author in entries.filter_map(|entry| entry.author.as_mut()) {
+            *author = names::of_actor(author, |id| names::leaving(&self.state.name, id));
         }
         review.outward(&mapping)?;
         Ok(review)

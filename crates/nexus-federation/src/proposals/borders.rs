@@ -24,11 +24,14 @@ impl Point {
         if who.principal.proposal().is_none() || self.mount.is_of_proposal() || !is_change {
             return Ok(());
         }
-        Err(Error::denied(
+        let message = if self.mount.is_subzone() && proposal_paths::contains(&self.path) {
+            "this key can only propose changes, and this directory became a zone after its proposal was \
+             opened, so it can only read there; ask for a new key"
+        } else {
             "this key can only propose changes, and this request leads through a mount that cannot be \
-             part of a proposal; ask a person to do it",
-        )
-        .with("path", &self.path))
+             part of a proposal; ask a person to do it"
+        };
+        Err(Error::denied(message).with("path", &self.path))
     }
 }
 

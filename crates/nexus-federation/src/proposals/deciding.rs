@@ -14,8 +14,9 @@ use nexus_service_api::Context;
 use nexus_services::task::run_to_completion;
 use tokio::sync::OwnedMutexGuard;
 
-use super::records::Decision;
-use super::survey::{ChangedPath, Survey};
+use super::git_refs;
+use super::review::{ChangedPath, Decision};
+use super::survey::Survey;
 use crate::site::Site;
 
 const COMMENT_BYTES_MAX: usize = 4_000;
@@ -123,8 +124,11 @@ impl Site {
             ));
         }
         let _turn = self.take_turn(who, id).await?;
-        self.to_decide(who, id).await?;
-        self.check_warning_was_shown(&mut it).await?;
+        let conflicts = self.to_decide(who, id).await?.in_conflict;
+        self.check_warning_was_shown(who, &mut it).await?;
+        let contested = Box::pin(self.contested_refs(who, id, &conflicts)).await?;
+        git_refs::check_can_keep(&contested, &conflicts, &it)?;
+        let repacked = Box::pin(self.repack_warnings(who, &conflicts)).await?;
         let merge =
             ask!(Merge { fork: fork_path(id), ..it.{reviewed, only, strategy, resolutions} });
         let reviewer = Self::entering(who, id);
@@ -137,6 +141,7 @@ impl Site {
             )
             .with("path", open.map_or("/", |conflict| conflict.path.as_str())));
         }
+        let kept = Box::pin(self.keep_displaced(who, &contested, &report)).await;
         if let Err(error) = self.follow_proposal(id).await {
             tracing::warn!(zone = self.state.name, id, %error, "cannot update an accepted proposal; its next request does");
         }
@@ -151,7 +156,10 @@ impl Site {
             ..self.decision(who, verdict, comment, files)
         };
         let concluded = self.conclude(who, id, decision, paths).await;
-        concluded.map_err(Error::outcome_unknown)
+        let mut decided = concluded.map_err(Error::outcome_unknown)?;
+        decided.proposal.warnings.extend(repacked);
+        decided.proposal.warnings.extend(kept);
+        Ok(decided)
     }
 
     async fn drop_changes(&self, who: &Context, it: RejectProposal) -> Result<DecidedProposal> {
@@ -228,6 +236,11 @@ impl Site {
         let left = self.survey(who, id).await?;
         if decision.verdict == ProposalVerdict::PartlyAccepted && left.is_empty() {
             decision.verdict = ProposalVerdict::Accepted;
+        }
+        if decision.is_final()
+            && let Err(error) = Box::pin(self.forget_writers(id)).await
+        {
+            tracing::warn!(zone = self.state.name, id, %error, "cannot forget a proposal's writers; its next decision does");
         }
         let mut review = self.next_review(id, paths).await?;
         // What the author has written since a final decision is announced as a new proposal.

@@ -9,9 +9,9 @@ use nexus_api::proposal_paths::{self, fork_path};
 use nexus_api::{FeedPosition, Rights, UpdateFork, ask};
 use nexus_dispatch::requests::{Feed, FeedBatch, Silent};
 use nexus_fs::Ino;
-use nexus_kernel::{Durability, Kind, Result};
+use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::Context;
+use nexus_service_api::{Action, Context};
 use nexus_types::Record;
 use nexus_types::feed::Segment;
 use tokio::time::Instant;
@@ -24,18 +24,44 @@ use crate::site::Site;
 impl Site {
     /// Updates the fork or subfork of a proposal in this zone, if its origin has changed. The request goes
     /// on if that fails, so the result is a warning for its response.
-    pub(crate) async fn follow_fork(&self, path: &str, top: Ino) -> Option<String> {
-        let reason = match self.update_if_behind(path, top).await {
-            Ok(reason) => reason?,
-            Err(error) => error.message().to_owned(),
+    pub(crate) async fn follow_fork(&self, who: &Context, path: &str, top: Ino) -> Option<String> {
+        let error = match self.update_if_behind(path, top).await {
+            Ok(earlier) => earlier?,
+            Err(error) => error,
+        };
+        // The update's own advice is for somebody who can run an update.
+        let reason = match error.fact("conflict") {
+            Some(_) => format!(
+                "your change{} conflicts with a change that somebody else made to the same name; take \
+                 yours back, for example by moving it back, or ask for a review with `nexus proposals \
+                 submit TITLE`",
+                self.place_of_conflict(who, &error)
+                    .await
+                    .unwrap_or_default()
+            ),
+            None => error.message().to_owned(),
         };
         Some(format!(
             "the proposal does not show the latest changes of others: {reason}"
         ))
     }
 
+    /// Says where an update met a conflict, if the caller may read that path on either side.
+    async fn place_of_conflict(&self, who: &Context, error: &Error) -> Option<String> {
+        let (files, in_fork) = (self.state.files(who), error.fact("path")?);
+        let path = proposal_paths::ordinary(in_fork);
+        if files.check_may(Action::Read, in_fork).await.is_err() {
+            files.check_may(Action::Read, path).await.ok()?;
+        }
+        // No mount rewrites the paths in a warning.
+        Some(match proposal_paths::id_of(in_fork) {
+            Some(_) => format!(" at {path}"),
+            None => format!(" at {} in a subzone", path.trim_start_matches('/')),
+        })
+    }
+
     /// Returns the reason of an earlier failure instead, if it is too soon to try again.
-    async fn update_if_behind(&self, path: &str, top: Ino) -> Result<Option<String>> {
+    async fn update_if_behind(&self, path: &str, top: Ino) -> Result<Option<Error>> {
         let files = self.state.files(&Context::system());
         let stalls = &self.state.proposals.stalls;
         if !self.state.is_read_only && files.is_fork_behind(top).await? {
@@ -50,7 +76,7 @@ impl Site {
             if let Err(error) = Box::pin(files.update_fork(update)).await {
                 // The time spent waiting for a store says nothing about the cost of the next attempt.
                 if error.kind() != Kind::Unavailable {
-                    stalls.record(top, error.message(), began, Instant::now());
+                    stalls.record(top, &error, began, Instant::now());
                 }
                 return Err(error);
             }
@@ -73,7 +99,7 @@ impl Site {
             self.state.proposals.stalls.forget(top);
             return None;
         }
-        self.follow_fork(path, top).await
+        self.follow_fork(who, path, top).await
     }
 
     /// Updates a proposal in all its zones.

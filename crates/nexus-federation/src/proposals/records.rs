@@ -5,19 +5,16 @@
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
-use nexus_api::path::{is_within, parent};
-use nexus_api::{EraseReport, ProposalDecision, ProposalState, ProposalVerdict, StatPath, ask};
-use nexus_kernel::{Kind, Result, Revision, Timestamp};
+use nexus_api::path::parent;
+use nexus_api::{EraseReport, ProposalState, StatPath, ask};
+use nexus_kernel::{Kind, Result};
+use nexus_service_api::Context;
 use nexus_service_api::reviews::{ProposalEvent, ProposedPath, REVIEWS};
-use nexus_service_api::{Context, Service};
-use nexus_services::register::Registered;
-use serde::{Deserialize, Serialize};
 
-use super::survey::ChangedPath;
+use super::review::{ChangedPath, Review};
 use crate::mounts::router::Router;
 use crate::site::Site;
 
-const DECISIONS_MAX: usize = 5;
 /// The paths of an event are shortened to their directories until they have at most this many bytes.
 const PATHS_BYTES_MAX: usize = 6 << 10;
 /// What a path counts beyond its own length.
@@ -26,98 +23,6 @@ const PATH_BYTES: usize = 16;
 const CLOSED_MAX: usize = 1_000;
 /// The number of older ones that one commit removes.
 const REMOVED_MAX: usize = 16;
-
-/// The review of a proposal. Its row is named by the proposal's id.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Review {
-    /// When the proposal entered the state of `event`, in nanoseconds.
-    pub since: i64,
-    /// The version that was announced or sent back. It is empty if no change was left.
-    pub version: String,
-    /// The last decisions, newest first.
-    pub decisions: Vec<Decision>,
-    pub event: ProposalEvent,
-}
-
-impl Registered for Review {
-    const SERVICE: Service = REVIEWS;
-    const NOUN: &'static str = "review";
-    const BYTES_MAX: usize = 256 << 10;
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Decision {
-    pub verdict: ProposalVerdict,
-    pub by: String,
-    pub time: i64,
-    pub comment: Option<String>,
-    /// The paths that the comment concerns, so that their erasure finds it.
-    #[serde(default)]
-    pub paths: Vec<ChangedPath>,
-    pub files: u64,
-    pub revision: Option<u64>,
-}
-
-impl Decision {
-    /// Returns whether the decision left no change in the proposal.
-    pub(super) fn is_final(&self) -> bool {
-        matches!(
-            self.verdict,
-            ProposalVerdict::Accepted | ProposalVerdict::Rejected
-        )
-    }
-
-    pub(super) fn to_api(&self) -> ProposalDecision {
-        ProposalDecision {
-            verdict: self.verdict,
-            by: self.by.clone(),
-            time: Timestamp(self.time),
-            comment: self.comment.clone(),
-            files: self.files,
-            revision: self.revision.map(Revision),
-        }
-    }
-}
-
-impl Review {
-    pub(super) fn enter(&mut self, state: ProposalState, now: i64) {
-        if self.event.state != state {
-            (self.event.state, self.since) = (state, now);
-        }
-    }
-
-    pub(super) fn decide(&mut self, mut decision: Decision) {
-        if decision.comment.is_some() {
-            let paths = self.event.paths.iter();
-            decision.paths = paths.map(|it| (it.path.clone(), it.is_tree)).collect();
-        }
-        self.event.decision = Some((decision.by.clone(), decision.verdict));
-        self.decisions.truncate(DECISIONS_MAX - 1);
-        self.decisions.insert(0, decision);
-    }
-
-    /// Returns the review without its texts about the erased paths, if it concerns one of them.
-    fn without(&self, erased: &[&str]) -> Option<Self> {
-        let is_erased = |path: &str, is_tree: bool| {
-            let mut tops = erased.iter();
-            tops.any(|top| is_within(path, top) || is_tree && is_within(top, path))
-        };
-        let mut paths = self.event.paths.iter().chain(&self.event.announced);
-        let mut is_concerned = paths.any(|it| is_erased(&it.path, it.is_tree));
-        let mut review = self.clone();
-        for decision in &mut review.decisions {
-            if decision.paths.iter().any(|it| is_erased(&it.0, it.1)) {
-                (decision.comment, decision.paths) = (None, Vec::new());
-                is_concerned = true;
-            }
-        }
-        // An event without paths reaches no subscriber, so storing the row repeats none.
-        review.event.paths.clear();
-        review.event.announced.clear();
-        review.event.title = None;
-        is_concerned.then_some(review)
-    }
-}
 
 /// Replaces the deepest paths with their directories, until all of them fit into an event.
 fn shortened(paths: Vec<ChangedPath>) -> BTreeSet<ChangedPath> {

@@ -7,7 +7,7 @@ use nexus_api::path::shown;
 use nexus_api::proposal_paths::fork_path;
 use nexus_api::{
     AcceptProposal, ListProposals, Proposal, ProposalPage, ProposalReview, ProposalState,
-    ReviewMerge, ReviewProposal, ask,
+    ProposalVerdict, ReviewMerge, ReviewProposal, ask,
 };
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -15,7 +15,8 @@ use nexus_service_api::Context;
 use nexus_service_api::helpers::none_if;
 use nexus_services::identity::Voucher;
 
-use super::records::Decision;
+use super::git_refs;
+use super::review::Decision;
 use super::survey::Survey;
 use crate::site::Site;
 
@@ -38,7 +39,7 @@ pub(super) fn no_such_proposal(id: &str) -> Error {
         .with("proposal", shown(id))
 }
 
-/// Returns the suffix of the token and the digests of a review that shows a warning about the key.
+/// Returns what a review that shows a warning appends to its token and its digests.
 fn mark_of(warning: &str) -> String {
     format!("{MARK}{}", &blake3::hash(warning.as_bytes()).to_hex()[..8])
 }
@@ -107,31 +108,38 @@ impl Site {
                 .ok_or_else(|| no_such_proposal(&it.id))?,
             false => self.to_decide(who, &it.id).await?,
         };
-        // The mark is read before the warnings, so that it never covers one that the review lacks.
-        let mark = self.key_warning(&it.id).await?.map(mark_of);
-        let proposal = self.describe_proposal(who, &it.id, &survey).await?;
+        // The marks are read before the warnings, so that they never cover one that the review lacks.
+        let warnings = self.binding_warnings(who, &it.id).await?;
+        let marks: String = warnings.iter().map(String::as_str).map(mark_of).collect();
+        let mut proposal = self.describe_proposal(who, &it.id, &survey).await?;
+        let contested = Box::pin(self.contested_refs(who, &it.id, &survey.in_conflict)).await?;
+        let repacked = Box::pin(self.repack_warnings(who, &survey.in_conflict)).await?;
+        proposal.warnings.extend(repacked);
+        proposal.warnings.extend(git_refs::warnings(&contested));
         let request =
             ask!(ReviewMerge { ..it.{diffs, paths, strategy, resolutions, limit, cursor} });
         let mut review = self.review_page(who, &it.id, request).await?;
-        if let Some(mark) = mark {
-            review.token.push_str(&mark);
-            for entry in &mut review.entries {
-                entry.digest.push_str(&mark);
-            }
+        review.token.push_str(&marks);
+        for entry in &mut review.entries {
+            entry.digest.push_str(&marks);
         }
         Ok(ProposalReview { proposal, review })
     }
 
-    /// Checks that an acceptance comes from a review that showed the present warning about the author's
-    /// key, and leaves the merge's own token and digests in it.
-    pub(super) async fn check_warning_was_shown(&self, it: &mut AcceptProposal) -> Result<()> {
-        let warning = self.key_warning(&it.id).await?;
+    /// Checks that an acceptance comes from a review that showed the present warnings, and leaves the
+    /// merge's own token and digests in it.
+    pub(super) async fn check_warning_was_shown(
+        &self,
+        who: &Context,
+        it: &mut AcceptProposal,
+    ) -> Result<()> {
+        let warnings = self.binding_warnings(who, &it.id).await?;
         let entries = it.only.iter_mut().flatten();
         let digests = entries.filter_map(|entry| entry.digest.as_mut());
         for value in digests.chain(&mut it.reviewed) {
             let start = value.find(MARK).unwrap_or(value.len());
             let shown = value.split_off(start);
-            if let Some(warning) = warning.filter(|text| mark_of(text) != shown) {
+            if let Some(warning) = warnings.iter().find(|text| !shown.contains(&mark_of(text))) {
                 return Err(Error::conflict(format!(
                     "nothing was accepted, because your review did not show the warning \"{warning}\"; \
                      review the proposal again"
@@ -217,7 +225,7 @@ impl Site {
         let decisions = review.iter().flat_map(|review| &review.decisions);
         let decisions = decisions.take_while(|it| is_author || !it.is_final());
         let decisions = decisions.map(Decision::to_api).collect();
-        let mut warnings = Vec::from_iter(self.key_warning(id).await?.map(str::to_owned));
+        let mut warnings = self.binding_warnings(who, id).await?;
         if survey.hidden > 0 {
             warnings.push("The proposal has more changes, which you may not read.".to_owned());
         }
@@ -240,8 +248,36 @@ impl Site {
         })
     }
 
+    /// Returns the warnings that the caller's review must have shown before an acceptance.
+    async fn binding_warnings(&self, who: &Context, id: &str) -> Result<Vec<String>> {
+        // The other keys are delegated from the author's, and end with it.
+        let about_keys = match self.key_warning(id).await? {
+            Some(warning) => Some(warning.to_owned()),
+            None => self.writers_warning(id).await?,
+        };
+        let returned = self.return_warning(who, id);
+        Ok(about_keys.into_iter().chain(returned).collect())
+    }
+
+    /// Tells a reviewer if another one has sent the present changes back. The time tells returns apart.
+    fn return_warning(&self, who: &Context, id: &str) -> Option<String> {
+        let review = self.state.proposals.reviews.get(id)?;
+        if who.principal.proposal() == Some(id) {
+            return None;
+        }
+        let caller = who.principal.actor();
+        let mut decisions = review.decisions.iter().take_while(|it| !it.is_final());
+        let last =
+            decisions.find(|it| it.verdict == ProposalVerdict::Returned && it.by != caller)?;
+        let (by, time) = (
+            &last.by,
+            nexus_api::time::format_rfc3339(Timestamp(last.time)),
+        );
+        Some(format!("The proposal was sent back by {by} at {time}."))
+    }
+
     /// Returns a warning if the proposing key no longer works.
-    async fn key_warning(&self, id: &str) -> Result<Option<&'static str>> {
+    pub(super) async fn key_warning(&self, id: &str) -> Result<Option<&'static str>> {
         let (system, now) = (Context::system(), self.state.clock.now());
         let mut next = Some(id.to_owned());
         while let Some(id) = next {

@@ -5,13 +5,13 @@ use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 
 use nexus_api::crossing::Rewriter;
-use nexus_api::path::is_within;
+use nexus_api::path::{is_within, parent};
 use nexus_api::proposal_paths::fork_path;
-use nexus_api::{ListDirectory, Rights, SearchAnswer, Undo};
+use nexus_api::{ListDirectory, ListMounts, Rights, SearchAnswer, StatPath, Undo, ask};
 use nexus_dispatch::requests::{Feed, FindMissingGlobBase, Raw, Watch};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller};
-use nexus_fs::{At, Ino};
-use nexus_kernel::{Kind, Result};
+use nexus_fs::{At, Ino, MountPoint};
+use nexus_kernel::{Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_proto::v1::GetAttributesRequest;
 use nexus_service_api::helpers::none_if;
@@ -21,6 +21,7 @@ use super::{following, waiting};
 use crate::mounts::globs;
 use crate::mounts::itinerary::Itinerary;
 use crate::mounts::mapping::{Mapping, Side, rebase};
+use crate::mounts::router::Router;
 use crate::site::Site;
 
 /// The operations that a proposal takes. A watch is among them, because it must report the key's
@@ -40,7 +41,7 @@ static SHOWS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
     "stat list usage duplicates read read_text metadata tags find_by_tag find_by_metadata
      glob grep find_missing_glob_base list_mounts check_space list_inode_quotas sync
      versions version_sources saves log list_deleted list_activity review_session last_changes
-     diff diff_tree blame lineage undo_job list_forks review_merge inspect_lock list_locks
+     diff diff_session diff_tree blame lineage undo_job list_forks review_merge inspect_lock list_locks
      read_object list_objects get_multipart list_multiparts"
         .split_whitespace()
         .collect()
@@ -75,8 +76,9 @@ impl Site {
         }
         let (who, name) = (&caller.context, request.row.name);
         let opens = is_by_inode(&request) || OPENS.contains(name);
-        // A mount has entered a subfork by the number of its mount point.
-        let shows = SHOWS.contains(name) || name == "list_conflicts" && !caller.via.is_empty();
+        // A client has entered a subfork by the number of its mount point.
+        let is_entered = ["list_conflicts", "revision"].contains(&name) && !caller.via.is_empty();
+        let shows = SHOWS.contains(name) || is_entered;
         // The other sites of a zone would not know that the key proposes.
         let top = match (opens || shows) && !self.state.is_shared() {
             true => self.use_proposal(who, id, opens).await?,
@@ -90,10 +92,12 @@ impl Site {
             return self.serve_shared(caller, id, request).await;
         }
         let mut warnings = self.stores_passed(who, stores, &mut request).await;
-        warnings.extend(self.follow_fork(&fork, top).await);
+        let author = Self::entering(who, id);
+        warnings.extend(self.follow_fork(&author, &fork, top).await);
         let changing = self.begin_change(id, waiting::may_change(&request)).await;
         if let Some(changing) = &changing {
             changing.check_has_fork()?;
+            Box::pin(self.note_writer(who, id)).await?;
         }
         let inside: Answering<'_> = Box::pin(self.serve_inside(caller, (id, top), request));
         let mut answer = inside.await?;
@@ -104,19 +108,71 @@ impl Site {
     /// Returns whether a read is of something that only the shared tree has: an attached store, or a state
     /// from before the fork.
     async fn lacks(&self, fork: &str, stores: &[String], request: &mut AnyRequest) -> Result<bool> {
-        let at = {
+        let (at, first) = {
             let parts = request.parts();
             let is_in_store = |path: &str| stores.iter().any(|store| is_within(path, store));
             if parts.paths.iter().any(|(path, _)| is_in_store(path)) {
                 return Ok(true);
             }
-            At::try_from(&parts.at)?
+            let first = parts.paths.first();
+            let first = first.map(|(path, enters)| (format!("{fork}{path}"), *enters));
+            (At::try_from(&parts.at)?, first)
         };
-        if matches!(at, At::Latest | At::AtLeast(_)) {
+        // The revisions of a session's diff come from a review of the proposal, and may be a subzone's.
+        if matches!(at, At::Latest | At::AtLeast(_)) || request.row.name == "diff_session" {
             return Ok(false);
         }
         let system = self.state.files(&Context::system());
+        if let (At::Revision(revision) | At::Operation(revision), Some((path, enters))) =
+            (&at, first)
+            && let Some((point, rest)) = system.mount_on(&path, At::Latest, enters).await?
+        {
+            return Box::pin(self.lacks_beyond(&point, &rest, enters, *revision)).await;
+        }
         Ok(none_if(Kind::NotFound, system.lstat(fork, at).await)?.is_none())
+    }
+
+    /// Like [`lacks`](Self::lacks) for a path through a mount point, where the revision is one of the last
+    /// zone on that path. The subfork existed then if the path did, or a directory above it in that zone.
+    async fn lacks_beyond(
+        &self,
+        point: &MountPoint,
+        rest: &str,
+        mut enters: bool,
+        revision: Revision,
+    ) -> Result<bool> {
+        if self.state.mount(point.ino.0).is_none() {
+            // It is only inherited, so it leads to the same files in both trees.
+            return Ok(true);
+        }
+        let (router, system) = (Router::new(Arc::new(self.clone())), Context::system());
+        let mut path = format!("{}{}", point.path, rest.trim_end_matches('/'));
+        loop {
+            let then = ask!(StatPath {
+                path: path.clone(),
+                at: nexus_api::At::revision(revision),
+                no_follow: !enters
+            });
+            match router.call(&system, then).await.err() {
+                Some(error) if error.kind() == Kind::NotFound => {}
+                Some(error) if error.kind() == Kind::Unavailable => return Err(error),
+                // The request itself reports any other error, with the caller's paths.
+                _ => return Ok(false),
+            }
+            if path.len() <= point.path.len() {
+                return Ok(true);
+            }
+            // Without `no_follow`, this would describe the mounted directory instead of the mount point.
+            let now = ask!(StatPath {
+                path: path.clone(),
+                no_follow: true
+            });
+            match router.call(&system, now).await {
+                Ok(found) if found.mount && enters => return Ok(true),
+                Err(error) if error.kind() == Kind::Unavailable => return Err(error),
+                _ => (path, enters) = (parent(&path).to_owned(), true),
+            }
+        }
     }
 
     /// Returns a warning for each attached store below the start of a walk.
@@ -189,6 +245,8 @@ impl Site {
         let watched = request.get::<Watch>().map(|it| it.query.patterns.clone());
         if let Some(undo) = request.get_mut::<Undo>() {
             undo.path_prefix.get_or_insert_with(|| "/".to_owned());
+        } else if let Some(list) = request.get_mut::<ListMounts>() {
+            list.path.get_or_insert_with(|| "/".to_owned());
         }
         mapping.inward_request(&mut caller.context, &mut request)?;
         if let Some(Raw(asked)) = request.get_mut::<Raw<GetAttributesRequest>>()

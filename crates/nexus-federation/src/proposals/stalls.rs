@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use nexus_fs::Ino;
+use nexus_kernel::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -16,7 +17,7 @@ const PAUSE_FACTOR: u32 = 10;
 pub(super) struct Stalls(Mutex<HashMap<u64, Stall>>);
 
 struct Stall {
-    reason: String,
+    reason: Error,
     pause: Duration,
     until: Instant,
 }
@@ -24,21 +25,21 @@ struct Stall {
 impl Stalls {
     /// Returns why a fork is behind, or `None` if the caller should update it. The pause then begins again,
     /// so that concurrent requests do not all try.
-    pub(super) fn reason_to_wait(&self, top: Ino, now: Instant) -> Option<String> {
+    pub(super) fn reason_to_wait(&self, top: Ino, now: Instant) -> Option<Error> {
         let mut all = self.0.lock();
         let stall = all.get_mut(&top.0)?;
         if now < stall.until {
-            return Some(stall.reason.clone());
+            return Some(stall.reason.to_not_applied());
         }
         stall.until = now + stall.pause;
         None
     }
 
     /// Records a failed update, and forgets those whose pause has ended.
-    pub(super) fn record(&self, top: Ino, reason: &str, began: Instant, now: Instant) {
+    pub(super) fn record(&self, top: Ino, reason: &Error, began: Instant, now: Instant) {
         let pause = now.duration_since(began) * PAUSE_FACTOR;
         let stall = Stall {
-            reason: reason.to_owned(),
+            reason: reason.to_not_applied(),
             pause,
             until: now + pause,
         };
@@ -61,9 +62,12 @@ mod tests {
         let (stalls, start) = (Stalls::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         let (cheap, costly) = (Ino(2), Ino(3));
-        stalls.record(cheap, "a name", at(4), at(5));
-        stalls.record(costly, "too large", at(0), at(5));
-        let reason = |top, seconds| stalls.reason_to_wait(top, at(seconds));
+        stalls.record(cheap, &Error::conflict("a name"), at(4), at(5));
+        stalls.record(costly, &Error::limit("too large"), at(0), at(5));
+        let reason = |top, seconds| {
+            let error = stalls.reason_to_wait(top, at(seconds));
+            error.map(|it| it.message().to_owned())
+        };
         assert_eq!(reason(cheap, 14).as_deref(), Some("a name"));
         assert_eq!(reason(cheap, 15), None);
         assert_eq!(reason(cheap, 15).as_deref(), Some("a name"));

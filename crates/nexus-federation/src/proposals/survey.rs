@@ -10,11 +10,9 @@ use nexus_fs::At;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::{Action, Context, PrincipalKind};
 
+use super::review::ChangedPath;
 use crate::mounts::router::Router;
 use crate::site::Site;
-
-/// A changed path, and whether everything below it may change too.
-pub(super) type ChangedPath = (String, bool);
 
 /// The changes of a proposal, as one caller sees them.
 #[derive(Default)]
@@ -25,6 +23,8 @@ pub(super) struct Survey {
     /// A hash of the changes that the caller may read.
     pub version: String,
     pub paths: Vec<ChangedPath>,
+    /// The paths of the entries that have conflicts.
+    pub in_conflict: Vec<String>,
 }
 
 impl Survey {
@@ -35,6 +35,9 @@ impl Survey {
     fn add(&mut self, entry: MergeEntry) {
         self.files += 1;
         self.conflicts += u64::from(!entry.conflicts.is_empty());
+        if !entry.conflicts.is_empty() {
+            self.in_conflict.push(entry.path.clone());
+        }
         let is_directory = entry.after.is_some_and(|it| it.kind == FileKind::Directory);
         let is_tree = is_directory && entry.old_path.is_some();
         let paths = entry.old_path.into_iter().chain([entry.path]);

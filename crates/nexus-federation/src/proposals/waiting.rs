@@ -8,12 +8,12 @@ use nexus_dispatch::AnyRequest;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
-use parking_lot::Mutex;
-use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
+use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::Live;
+use super::activity::Announcement;
 use super::reviewing::own_id;
+use super::state::Live;
 use crate::site::{Site, WeakSite};
 
 /// A proposal is announced when its author has changed nothing for this long.
@@ -28,24 +28,6 @@ const WAITS: [&str; 4] = [
     "Inodes/AwaitRecall",
     "Inodes/AwaitSubtreeRecall",
 ];
-
-/// What the author of a proposal is doing.
-#[derive(Default)]
-pub(super) struct Activity {
-    /// Each request that may change the proposal holds this for reading.
-    requests: Arc<RwLock<()>>,
-    announcement: Mutex<Announcement>,
-}
-
-#[derive(Clone, Copy, Default, PartialEq)]
-enum Announcement {
-    /// The zone was just opened, or an attempt has failed. The next sweep examines the proposal.
-    #[default]
-    Unknown,
-    /// A task examines the proposal at this time.
-    Due(Instant),
-    Made,
-}
 
 /// A request that may change a proposal. Its end schedules the announcement.
 pub(super) struct Changing<'a> {
@@ -77,28 +59,6 @@ impl Drop for Changing<'_> {
             let (site, live) = (self.site.node.downgrade(), Arc::clone(&self.live));
             runtime.spawn(announce_when_quiet(site, self.id.to_owned(), live));
         }
-    }
-}
-
-impl Activity {
-    /// Returns when the announcement is due, unless that time has come.
-    fn next_due(&self) -> Option<Instant> {
-        let mut announcement = self.announcement.lock();
-        match *announcement {
-            Announcement::Due(due) if due > Instant::now() => return Some(due),
-            _ => *announcement = Announcement::Unknown,
-        }
-        None
-    }
-
-    /// Changes the state, unless a request has done so first. Returns whether it was changed.
-    fn exchange(&self, from: Announcement, to: Announcement) -> bool {
-        let mut announcement = self.announcement.lock();
-        let is_expected = *announcement == from;
-        if is_expected {
-            *announcement = to;
-        }
-        is_expected
     }
 }
 

@@ -14,6 +14,7 @@ use crate::path;
 use crate::session::Session;
 use crate::types::At;
 
+mod accepted;
 mod effect;
 mod listing;
 mod own_diff;
@@ -55,12 +56,25 @@ impl Session {
                 ));
             }
         };
-        let review = summary::review(self, &work, true).await?;
-        review.ok_or_else(|| {
-            Error::not_found(
-                "this session changed no file that you can see; `nexus log` lists the operations",
-            )
-        })
+        if let Some(review) = summary::review(self, &work, true).await? {
+            return Ok(review);
+        }
+        let accepted = match &query.session {
+            Some(name) => accepted::first_merge(self, reader, name).await?,
+            None => None,
+        };
+        Err(Error::not_found(match accepted {
+            Some(revision) => format!(
+                "this session worked in a proposal, and accepted work is logged as a merge, first in \
+                 revision {revision}; `nexus log --actor` with the agent's name lists the merges, and \
+                 `nexus undo --session NAME --dry-run` shows the session's part in reverse"
+            ),
+            None => {
+                "this session changed no file that you can see; `nexus log` lists the operations, \
+                and an accepted proposal as a merge of its agent's work"
+                    .to_owned()
+            }
+        }))
     }
 
     /// Returns the commit that last changed each path. A path is left out if it is missing or

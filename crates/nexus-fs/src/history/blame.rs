@@ -30,6 +30,7 @@ use crate::{DIFF_BYTES_MAX, keys};
 
 mod lines;
 mod origin;
+mod updates;
 
 use lines::{Lines, Open};
 use origin::{Cut, describe};
@@ -197,8 +198,14 @@ impl Search<'_> {
         mut lines: Lines,
         mut origin: LineOrigin,
     ) -> Result<()> {
-        let (mut sources, merge) = self.merged_from(identity, save).await?;
+        let (merged, merge) = self.merged_from(identity, save).await?;
         let (at, record) = (before(save.begun), &save.state.record);
+        let mut sources = Vec::from_iter(merged.into_iter().map(|ino| (ino, at)));
+        if let Some(brought) = updates::sources(self.system, save).await? {
+            // An update writes no line of its own.
+            origin.cut.get_or_insert_with(|| Cut::Update.into());
+            sources.extend(brought);
+        }
         match none_if(Kind::NotFound, self.view.as_of(at).inode(save.ino).await)? {
             Some(None) if record.arrival(save.ino).is_some() => origin.cut = Some(Cut::Zone.into()),
             // A file that was renamed over another has a history of its own, unless it was temporary.
@@ -207,13 +214,13 @@ impl Search<'_> {
                     it.ino != save.ino && it.state.record.etag != was.record.etag
                 }) && !identity.is_prepared(save.ino, save.begun).await? =>
             {
-                sources.push(save.ino);
+                sources.push((save.ino, at));
             }
             _ => {}
         }
         let mut taken = origin.clone();
         taken.merge = taken.merge.or(merge.clone());
-        for ino in sources {
+        for (ino, at) in sources {
             let (text, is_private) = self.source_text(identity, ino, at).await?;
             let unfollowed = if is_private { Cut::Hidden } else { Cut::Limit };
             taken.cut = Some(text.as_ref().err().copied().unwrap_or(unfollowed).into());

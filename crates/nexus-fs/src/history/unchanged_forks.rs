@@ -12,16 +12,16 @@ use crate::session::Session;
 use crate::types::Ino;
 use crate::view::View;
 
-/// The maximum number of directories that are compared in each part of a fork.
-const DIRECTORIES_MAX: usize = 100;
+/// The maximum number of inodes that are compared in each part of a fork.
+const INODES_MAX: usize = 100;
 
 fn between([start, end]: [Bytes; 2]) -> KeyRange {
     KeyRange { start, end }
 }
 
-/// Returns whether two inodes are directories that a merge finds equal, apart from entries and metadata.
-fn is_same_directory(own: &InodeRecord, original: &InodeRecord) -> bool {
-    own.is_dir()
+/// Returns whether a merge finds two inodes equal, apart from entries and metadata.
+fn is_same(own: &InodeRecord, original: &InodeRecord) -> bool {
+    (own.is_dir() || (&own.etag, own.special) == (&original.etag, original.special))
         && (own.kind, own.mode, own.uid, own.gid)
             == (original.kind, original.mode, original.uid, original.gid)
 }
@@ -45,9 +45,9 @@ impl Session {
             {
                 return Ok(false);
             }
-            // An update keeps the row of a directory for its modification time, which is not merged.
+            // An update keeps a row for its modification time, which is not merged.
             let inodes = between(span.map(keys::inode));
-            let page = view.scan(inodes, DIRECTORIES_MAX).await?;
+            let page = view.scan(inodes, INODES_MAX).await?;
             if page.more {
                 return Ok(false);
             }
@@ -55,7 +55,7 @@ impl Session {
                 let source = in_part(pair.source, keys::last_number(&row.key));
                 let original = view.inode(source).await?;
                 let both = state_in::<InodeRecord>(&row.value)?.zip(original);
-                if !both.is_some_and(|(own, original)| is_same_directory(&own, &original.record)) {
+                if !both.is_some_and(|(own, original)| is_same(&own, &original.record)) {
                     return Ok(false);
                 }
             }

@@ -146,7 +146,7 @@ impl Comparer {
             let diff = of_bytes(&contents, &names, mode);
             (
                 diff,
-                Comparable::of([&contents[0][..], &contents[1][..]], parsed),
+                Comparable::of([&contents[0][..], &contents[1][..]], exists, parsed),
             )
         });
         let (mut diff, comparable) = compared.await?;

@@ -101,6 +101,8 @@ pub struct EditMatch {
     /// suggests that the edit was applied before.
     pub already_at: Option<u64>,
     problem: Option<String>,
+    /// In the last match, a warning about the result of all edits.
+    pub(crate) warning: Option<String>,
 }
 
 impl EditMatch {

@@ -61,6 +61,17 @@ pub struct Edited {
     pub revision: Option<Revision>,
 }
 
+impl Edited {
+    /// Returns warnings about new characters that are written in a guessed code page.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        self.matches
+            .iter()
+            .filter_map(|it| it.warning.clone())
+            .collect()
+    }
+}
+
 #[compile_once]
 impl Session {
     /// Searches and replaces in a text file. The edits apply in order, and either all apply or none
@@ -108,16 +119,7 @@ impl Session {
 
     async fn try_edit(&self, path: &str, edits: &[Edit], options: &EditOptions) -> Result<Edited> {
         let (file, _reserved) = self.read_base(|at| self.read_to_edit(path, at)).await??;
-        if let (Some(expected), Some(current)) = (options.if_match, file.stat.etag)
-            && expected != current
-        {
-            return Err(Error::conflict(
-                "the file changed since it was read; read it again and redo the edit",
-            )
-            .with("path", path)
-            .with("expected_etag", expected)
-            .with("current_etag", current));
-        }
+        check_unchanged(path, &file.stat, options)?;
         let (named, edits, threshold) = (path.to_owned(), edits.to_vec(), options.fuzzy_threshold);
         let (attempt, problem, diff, new) = compute(move || {
             let in_file = |error: Error| error.with("path", &named);
@@ -128,6 +130,9 @@ impl Session {
             let diff = new
                 .as_deref()
                 .map(|new| edit::unified_diff(&old.text, new, &named, &named));
+            if let (Some(new), Some(last)) = (&new, attempt.matches.last_mut()) {
+                last.warning = old.encoding.warning(&old.text, new);
+            }
             let new = new.map(|new| encode_text(old.encoding, new));
             let new = new.transpose().map_err(in_file)?;
             Ok((attempt, problem, diff.unwrap_or_default(), new))
@@ -176,4 +181,18 @@ impl Session {
         edited.stat = changed.into_stat();
         Ok(edited)
     }
+}
+
+fn check_unchanged(path: &str, stat: &Stat, options: &EditOptions) -> Result<()> {
+    if let (Some(expected), Some(current)) = (options.if_match, stat.etag)
+        && expected != current
+    {
+        return Err(Error::conflict(
+            "the file changed since it was read; read it again and redo the edit",
+        )
+        .with("path", path)
+        .with("expected_etag", expected)
+        .with("current_etag", current));
+    }
+    Ok(())
 }

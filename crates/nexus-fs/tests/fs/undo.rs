@@ -1,6 +1,7 @@
 //! Tests undo and restore on real drivers. `docs/concepts/semantics.md` describes their guarantees.
 
 mod agents;
+mod attribution;
 mod blame;
 mod bound;
 mod common;

@@ -171,7 +171,11 @@ pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
     let etag = etag_of(&edited.stat).filter(|_| is_known);
     call.seen.is(&path, etag);
     Ok(Answer::Text(match edited.revision {
-        Some(revision) => format!("Edited as revision {revision}.\n{}", edited.diff),
+        Some(revision) => {
+            let mut lines = vec![format!("Edited as revision {revision}.")];
+            lines.extend(edited.warnings);
+            format!("{}\n{}", lines.join("\nWarning: "), edited.diff)
+        }
         None => "The file already has this text; nothing was changed.".to_owned(),
     }))
 }

@@ -23,7 +23,7 @@ messages! {
         edit_index, strategy, similarity, line_start, line_end, original_text, applied,
         match_count, lines, problem, differences, already_at,
     }
-    Edited = EditResponse { replication, applied, diff, matches, stat, revision, problem, }
+    Edited = EditResponse { replication, applied, diff, matches, stat, revision, problem, warnings, }
     WriteOptions = WriteOptions { precondition, durability, parents, mode, metadata, source, }
 }
 

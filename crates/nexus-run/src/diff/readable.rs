@@ -41,6 +41,7 @@ impl Readable {
             return Ok(None);
         }
         let mut own = Self::default();
+        let exists = [old, new].map(|side| side.mode().is_some());
         let (Some(old), Some(new)) = (old.bytes(path)?, new.bytes(path)?) else {
             own.notes.push(NOT_READ.to_owned());
             return Ok(Some(own));
@@ -50,7 +51,7 @@ impl Readable {
         }
         let contents = [&old[..], &new[..]];
         let parsed = contents.map(|it| Some(parse(document_format(&name, it)?, it)));
-        let Some(Comparable { texts, notes }) = Comparable::of(contents, parsed) else {
+        let Some(Comparable { texts, notes }) = Comparable::of(contents, exists, parsed) else {
             return Ok(None);
         };
         own.notes = notes;

@@ -85,3 +85,19 @@ fn binary_data_without_zeros_is_not_merged() {
         assert_eq!(merged([&bytes[..]; 3]), None);
     }
 }
+
+#[test]
+fn symbols_beside_numbers_are_western_but_letters_are_not() {
+    use encoding_rs::{BIG5, WINDOWS_1250, WINDOWS_1251, WINDOWS_1252};
+    let cases = [
+        (WINDOWS_1252, "Price £5\n"),
+        (WINDOWS_1252, "5 µm\n"),
+        (WINDOWS_1252, "It’s “only” 20°C – ±2, for 5 €\n"),
+        (WINDOWS_1250, "Łukasz zapłacił 5 zł za książkę w Łodzi\n"),
+        (WINDOWS_1251, "Температура сегодня утром была 5°C\n"),
+        (BIG5, "今天天氣很好，我們一起去公園散步。\n"),
+    ];
+    for (encoding, text) in cases {
+        assert_eq!(Decoded::of(&encoding.encode(text).0).unwrap().text, text);
+    }
+}

@@ -7,23 +7,12 @@
 use nexus_kernel::{Entry, Result, Revision};
 use prost::Message;
 
+use super::bases::{Epoch, UpdateRecord};
 use super::parts::Part;
 use crate::keys;
 use crate::records;
 use crate::tree::Tree;
 use crate::view::View;
-
-/// An update, stored under the fork's number and the revision of its commit.
-#[derive(Clone, PartialEq, Message)]
-pub struct UpdateRecord {
-    #[prost(uint64, tag = "1")]
-    pub base: u64,
-    #[prost(sfixed64, tag = "2")]
-    pub time: i64,
-    /// The parts of the fork, from which a follower learns what to drop from its cache.
-    #[prost(uint64, repeated, tag = "3")]
-    pub parts: Vec<u64>,
-}
 
 /// A time in which a fork had a row.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -36,7 +25,7 @@ pub struct SpanRecord {
     pub versions: u64,
 }
 
-/// A conflict in which an update has kept the fork's side.
+/// A conflict in which an update has kept the fork's side, or a file that has kept the fork's inode.
 #[derive(Clone, PartialEq, Message)]
 pub struct ConflictRecord {
     /// The origin's entry in the fork's numbers or, if the origin has none, the fork's entry.
@@ -49,27 +38,12 @@ pub struct ConflictRecord {
     pub parent: u64,
     #[prost(string, tag = "4")]
     pub name: String,
-    /// For contents, the revision and the inode of their common ancestor. Otherwise 0.
+    /// For contents, the revision and the inode of their common ancestor. For a file that has kept its
+    /// inode, 0 and that inode. Otherwise 0.
     #[prost(uint64, tag = "5")]
     pub base: u64,
     #[prost(uint64, tag = "6")]
     pub base_ino: u64,
-}
-
-/// A time in which a fork inherits from one revision of its origin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Epoch {
-    /// The commit that created or updated the fork.
-    pub since: Revision,
-    pub base: Revision,
-    pub time: i64,
-}
-
-/// Makes a [`View`] show a fork without any of its own changes.
-#[derive(Clone, Copy, Debug)]
-pub struct Baseline {
-    pub fork: u64,
-    pub epoch: Epoch,
 }
 
 fn epoch_of(part: &Part, update: Option<Entry>) -> Result<Epoch> {

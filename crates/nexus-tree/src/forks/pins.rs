@@ -7,7 +7,8 @@ use bytes::Bytes;
 use nexus_kernel::{Result, Revision, Scan, Value};
 use prost::Message;
 
-use super::epochs::{ConflictRecord, Epoch};
+use super::bases::Epoch;
+use super::epochs::ConflictRecord;
 use super::numbers::part_of;
 use super::parts::Part;
 use crate::keys;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use nexus_kernel::{Freshness, Guard, Kind, Result, Revision};
 use nexus_service_api::helpers::none_if;
 
-use super::epochs::Epoch;
+use super::bases::Epoch;
 use super::numbers::{WHITEOUT, is_forked, part_of};
 use super::parts::Part;
 use crate::cache::{CachedDentry, CachedInode};

@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 use tokio::sync::{MutexGuard, RwLock};
 
 use super::{Load, Meter, Reservation};
-use crate::tree::Tree;
 use crate::types::Ino;
 
 mod counting;
@@ -52,14 +51,6 @@ pub(crate) struct DirectoryQuotas {
     /// What each proposal has added below each directory, by the number of its fork and the directory.
     /// This only refuses early what would not fit, because the merge is charged like any commit.
     proposed: Mutex<BTreeMap<(u64, u64), Arc<Meter>>>,
-}
-
-impl Tree {
-    /// Forgets what the proposal with this fork has added to directories with a quota.
-    pub fn forget_proposed_load(&self, fork: u64) {
-        let mut proposed = self.quotas.directories.proposed.lock();
-        proposed.retain(|(of, _), _| *of != fork);
-    }
 }
 
 impl DirectoryQuotas {

@@ -321,6 +321,7 @@ class Edited(Model):
     replication: Literal["local", "quorum", "all"] | None = None
     revision: int | None = None
     stat: Stat
+    warnings: list[str] = field(default_factory=list)
 
     def __bool__(self) -> bool:
         return self.applied

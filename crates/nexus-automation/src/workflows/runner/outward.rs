@@ -12,9 +12,9 @@ use crate::relay::SentStep;
 use crate::sites::{Job, Performed, unapproved_workflow};
 use crate::workflows::Workflows;
 use crate::workflows::actions::{Attempt, model};
-use crate::workflows::approved::Approved;
 use crate::workflows::catalog::{Enabled, EnabledRecord};
 use crate::workflows::definition::Definition;
+use crate::workflows::fingerprints::Approved;
 use crate::workflows::step::{Action, Step, with_inner};
 use crate::workflows::template::{Event, Scope};
 

@@ -9,10 +9,9 @@ use serde_json::Value;
 
 use super::Mask;
 use crate::context::{ZoneContext, encode};
-use crate::workflows::actions::path_in;
-use crate::workflows::approved::{fingerprint, normal};
 use crate::workflows::definition::Definition;
-use crate::workflows::dry_run::planned;
+use crate::workflows::fingerprints::{fingerprint, normal};
+use crate::workflows::parameters::{path_in, planned};
 use crate::workflows::run::Question;
 use crate::workflows::step::{Action, Step, with_inner};
 use crate::workflows::template::Scope;

@@ -258,7 +258,9 @@ impl Router {
                     if !is_left {
                         return Err(error.with("zone_at", step.path()).with("undone", "nothing"));
                     }
-                    if nothing.is_none() || error.kind() == Kind::AlreadyExists {
+                    let says_more =
+                        error.kind() == Kind::AlreadyExists || error.fact("actors").is_some();
+                    if nothing.is_none() || says_more {
                         nothing = Some(error);
                     }
                     continue;

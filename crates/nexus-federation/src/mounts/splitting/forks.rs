@@ -23,8 +23,17 @@ pub(super) async fn check(site: &Site, top: Ino, kind: SplitKind) -> Result<Opti
     }
     let files = site.state.files(&Context::system());
     let (mut runs, mut changed, mut idle) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut proposals, mut unaffected) = (BTreeSet::new(), BTreeSet::new());
     for (root, has_changes) in files.forks_reaching(top).await? {
-        match site.whole_fork(root).await? {
+        let fork = site.whole_fork(root).await?;
+        if let Some(id) = fork.as_ref().and_then(|it| proposal_at(&it.0)) {
+            match has_changes {
+                true => proposals.insert(id.to_owned()),
+                false => unaffected.insert(id.to_owned()),
+            };
+            continue;
+        }
+        match fork {
             Some((path, true)) => runs.insert(path),
             Some((path, _)) if has_changes => changed.insert(path),
             Some((path, _)) => idle.insert(path),
@@ -32,11 +41,11 @@ pub(super) async fn check(site: &Site, top: Ino, kind: SplitKind) -> Result<Opti
         };
     }
     let ids = runs.iter().filter_map(|path| proposal_paths::id_of(path));
-    let proposals: BTreeSet<String> = ids.map(str::to_owned).collect();
+    proposals.extend(ids.map(str::to_owned));
     runs.retain(|path| !proposal_paths::contains(path));
     let advice = [
         named(
-            "have these proposals accepted or rejected, and stop their agents for two minutes",
+            "have these proposals, which change it, accepted or rejected with `nexus proposals`",
             &proposals,
         ),
         named(
@@ -53,13 +62,24 @@ pub(super) async fn check(site: &Site, top: Ino, kind: SplitKind) -> Result<Opti
     if advice.is_empty() {
         let warning = "later changes in these forks cannot be merged into the new zone, so replace them \
                        with new forks";
-        return Ok(named(warning, &idle));
+        let reading = "these open proposals can only read the new zone, so give new keys to their agents \
+                       if they must change it";
+        let warnings = [named(warning, &idle), named(reading, &unaffected)];
+        return Ok(warnings
+            .into_iter()
+            .flatten()
+            .reduce(|one, other| format!("{one}; {other}")));
     }
     Err(Error::conflict(format!(
         "the directory was not split, because the work in its forks could not be merged afterwards; \
          first {}",
         advice.join("; and ")
     )))
+}
+
+/// Returns the id of the proposal whose fork has this path in the tree.
+fn proposal_at(path: &str) -> Option<&str> {
+    proposal_paths::id_of(&path[path.rfind('/')?..])
 }
 
 fn named(text: &str, forks: &BTreeSet<String>) -> Option<String> {

@@ -87,6 +87,8 @@ pub(super) struct Effect {
     freed: HashSet<String>,
     /// The name at each path that a file has left, and the first revision at which one did.
     left: HashMap<String, (Name, Revision)>,
+    /// The revision before the session first created a file that had each path.
+    created: HashMap<String, Revision>,
     moved_bytes: usize,
     /// Whether a bound was reached, or retention has removed a state that the replay needed.
     pub is_incomplete: bool,
@@ -215,6 +217,11 @@ impl Effect {
         }
         (entry.after, entry.ino, entry.file_kind) = (revision, change.ino.0, change.file_kind);
         (entry.etag, entry.size) = (change.etag, change.size);
+        if entry.origin.is_none() && !entry.is_dir() {
+            // A save may replace a file that the session created, and that others have changed since.
+            let first = self.created.entry(path.to_owned()).or_insert(entry.before);
+            entry.before = entry.before.min(*first);
+        }
         self.live.insert(path.to_owned(), entry);
     }
 

@@ -172,6 +172,9 @@ impl Interruptions<'_> {
             if step.is_some_and(|it| self.is_own(it.commit())) {
                 continue;
             }
+            if save.ino == ino && self.becomes_backup(&mut walk.identity, &save).await? {
+                return Ok(true);
+            }
             let was = match &next {
                 Some(older) => self.side(&walk.identity, older).await?,
                 None => None,
@@ -207,6 +210,16 @@ impl Interruptions<'_> {
             None => self.may_miss_some = true,
         }
         Ok(())
+    }
+
+    /// Returns whether an added file is the backup that a later save left of this one. Its history up to
+    /// then belongs to the file that was saved.
+    async fn becomes_backup(&self, identity: &mut Identity<'_>, save: &Found) -> Result<bool> {
+        if self.query.kind != Some(ChangedFileKind::Added) {
+            return Ok(false);
+        }
+        let next = identity.successor(save.ino, save.state.since).await?;
+        Ok(next.is_some_and(|it| it.verdict == Verdict::Same && it.freed.0 <= self.query.after))
     }
 
     fn is_own(&self, commit: &Record) -> bool {

@@ -15,6 +15,7 @@ pub(super) enum Cut {
     Hidden,
     Limit,
     NotText,
+    Update,
     Zone,
 }
 
@@ -37,6 +38,11 @@ impl From<Cut> for BlameCut {
             Cut::NotText => (
                 "not_text",
                 "the previous content is not text or is too large, so these lines may be older",
+            ),
+            Cut::Update => (
+                "update",
+                "an update of the fork brought these lines, so they are older; blame the file in the \
+                 fork's origin",
             ),
             Cut::Zone => (
                 "zone",

@@ -24,6 +24,8 @@ use crate::types::At;
 const PAGE: usize = 500;
 /// The maximum number of log records that one commit's operations are searched in.
 const LOOK_MAX: usize = 1_000_000;
+/// The maximum number of delegates that are examined when their short name has nothing to undo.
+const NAMESAKES_MAX: usize = 10;
 /// The revision after which operations are selected, and the last one.
 pub(super) type Span = [Revision; 2];
 
@@ -253,6 +255,9 @@ impl Collector<'_> {
                 .into_iter()
                 .map(|row| log::decode(&row.key, row.value.bytes));
             let mut heads: Vec<log::Head> = heads.collect::<Result<_>>()?;
+            for head in &heads {
+                self.note_namesake(&head.record.actor);
+            }
             heads.retain(|head| self.wants(&head.record));
             let revisions = Vec::from_iter(heads.iter().map(|it| it.record.revision));
             let marks = session.marks(revisions.iter()).await?;
@@ -292,12 +297,24 @@ impl Collector<'_> {
         let marks = self.session.marks(revisions.iter()).await?;
         for revisions in revisions.chunks(RECORDS) {
             for Whole { record, .. } in self.session.some_records(revisions).await? {
+                self.note_namesake(&record.actor);
                 if self.wants(&record) {
                     self.add_unless_undone(record, &marks).await?;
                 }
             }
         }
         Ok(())
+    }
+
+    fn note_namesake(&mut self, actor: &str) {
+        let (wanted, names) = (self.request.actors.first(), &mut self.selection.namesakes);
+        let rest = wanted.and_then(|it| actor.strip_prefix(it.as_str()));
+        if rest.is_some_and(|it| it.starts_with('~')) && !names.iter().any(|it| it == actor) {
+            if names.len() == NAMESAKES_MAX {
+                names.remove(0);
+            }
+            names.push(actor.to_owned());
+        }
     }
 
     fn wants(&self, record: &Record) -> bool {

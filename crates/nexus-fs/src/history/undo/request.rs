@@ -9,6 +9,7 @@ use nexus_tree::mounts::Authors;
 
 use super::attempts::Attempts;
 use super::chosen::Scope;
+use super::collect::Span;
 use super::limits::Extent;
 use super::work::Choices;
 use super::{UndoOptions, UndoReport, UndoWhat};
@@ -173,17 +174,37 @@ impl Session {
         self.undo_atomically(Request::of(undo)?).await
     }
 
+    /// Returns the error for an empty selection. It names those of `names` whose work the caller could undo.
+    async fn explain_nothing(&self, mut request: Request, span: Span, names: Vec<String>) -> Error {
+        let mut with_work = Vec::new();
+        for name in names {
+            request.actors = vec![name.clone()];
+            let selected = self.select(&request, span, Extent::Job).await;
+            if selected.is_ok_and(|it| !it.operations.is_empty()) {
+                with_work.push(name);
+            }
+        }
+        if with_work.is_empty() {
+            return nothing_to_undo();
+        }
+        Error::not_found(
+            "there is nothing to undo under this name, because each delegated key works under a name \
+             of its own; give one of these full names as the actor",
+        )
+        .with("actors", with_work.join(", "))
+    }
+
     async fn undo_atomically(&self, mut request: Request) -> Result<UndoReport> {
         request.scope.widen_for_file(self).await;
-        let request = &request;
         let (mut attempts, choices) = (Attempts::default(), &request.choices);
         loop {
             let span = self.span(&request.what).await?;
             let selection = self
-                .select(request, span, Extent::Commit(&attempts.parents.deleted()))
+                .select(&request, span, Extent::Commit(&attempts.parents.deleted()))
                 .await?;
             if selection.operations.is_empty() && selection.remaining.is_empty() {
-                return Err(nothing_to_undo());
+                let explained = self.explain_nothing(request, span, selection.namesakes);
+                return Err(Box::pin(explained).await);
             }
             let discarded = self.inodes_to_discard(&choices.discard).await?;
             let whole = selection.whole();

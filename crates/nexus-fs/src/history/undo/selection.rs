@@ -1,20 +1,21 @@
 //! The writes that an undo or a restore reverts, and the rows that they touched.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use nexus_kernel::{Result, Revision};
+use nexus_kernel::{Error, Result, Revision};
 use nexus_tree::mounts::Authors;
 
 use super::meanwhile::Meanwhile;
 use super::timeline::IMPLIED;
-use super::updates::check_restorable;
 use super::{UndoRemainder, UndoReport};
+use crate::forks::part_of;
 use crate::history::activity::moved_from;
 use crate::history::hidden_versions::is_note;
 use crate::history::identity::Name;
 use crate::history::log::{Change, ChangeKind, Record};
 use crate::session::Session;
+use crate::view::View;
 
 /// A change to one inode under one name. It is small, because a job holds millions.
 pub(super) struct Touch {
@@ -119,6 +120,9 @@ pub(super) struct Selection {
     /// Work that was asked for, but cannot be selected.
     pub remaining: BTreeSet<UndoRemainder>,
     pub actors: BTreeSet<String>,
+    /// The latest delegates, as `NAME~KEY_ID`, that were passed over for an actor `NAME`. The caller may
+    /// not know all of them.
+    pub namesakes: Vec<String>,
     pub authors: Authors,
     /// For an undo, the revision up to which the [updates](super::updates) of forks were considered.
     pub updates_until: Revision,
@@ -263,4 +267,31 @@ impl Touched {
             .map(|below| (top, format!("{above}{below}")))
             .collect()
     }
+}
+
+/// Refuses to restore an entry of a fork to a point before the fork's last update.
+pub(super) async fn check_restorable(
+    session: &Session,
+    point: Revision,
+    touches: &[Touch],
+) -> Result<()> {
+    let (then, mut parts) = (View::latest(&session.zone).as_of(point), HashSet::new());
+    for touch in touches {
+        if !parts.insert(part_of(touch.ino)) {
+            continue;
+        }
+        let Some(part) = then.part(touch.ino).await? else {
+            continue;
+        };
+        let updated = session.zone.epoch(&part, None).await?.since;
+        if updated > point {
+            return Err(Error::conflict(
+                "nothing was restored, because a fork at or below this path has been updated since that \
+                 point, and would lose its origin's changes; choose a later point or other paths, undo \
+                 the fork's own operations, or read the old content with `nexus cat --at`",
+            )
+            .with("updated_at", updated));
+        }
+    }
+    Ok(())
 }

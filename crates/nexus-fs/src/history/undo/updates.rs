@@ -3,7 +3,7 @@
 //! What a fork inherits has no history in the fork, and seems to have been written by the last update. Reverting
 //! that would become the fork's own change, which its next merge would apply to the origin.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use nexus_kernel::{Error, Result, Revision};
 
@@ -118,31 +118,4 @@ pub(super) async fn is_overtaken(session: &Session, ours: &Part<'_>) -> Result<b
         return Ok(true);
     }
     Ok(false)
-}
-
-/// Refuses to restore an entry of a fork to a point before the fork's last update.
-pub(super) async fn check_restorable(
-    session: &Session,
-    point: Revision,
-    touches: &[Touch],
-) -> Result<()> {
-    let (then, mut parts) = (View::latest(&session.zone).as_of(point), HashSet::new());
-    for touch in touches {
-        if !parts.insert(part_of(touch.ino)) {
-            continue;
-        }
-        let Some(part) = then.part(touch.ino).await? else {
-            continue;
-        };
-        let updated = session.zone.epoch(&part, None).await?.since;
-        if updated > point {
-            return Err(Error::conflict(
-                "nothing was restored, because a fork at or below this path has been updated since that \
-                 point, and would lose its origin's changes; choose a later point or other paths, undo \
-                 the fork's own operations, or read the old content with `nexus cat --at`",
-            )
-            .with("updated_at", updated));
-        }
-    }
-    Ok(())
 }

@@ -56,6 +56,7 @@ pub(super) fn describe(
         differences: Vec::new(),
         already_at: None,
         problem: None,
+        warning: None,
     };
     if let Some(place) = shown {
         let found = &text[place.range.clone()];

@@ -11,10 +11,10 @@ use super::common::{World, keep_nothing, refused, remove, rename};
 use crate::forks::fork;
 use crate::support::{put, text};
 
-const WAYS: usize = 5;
+pub(super) const WAYS: usize = 5;
 
 /// Saves a file in one of the ways that editors do.
-async fn save(files: &Session, way: usize, path: &str, content: &str) {
+pub(super) async fn save(files: &Session, way: usize, path: &str, content: &str) {
     let files = &files.acting_for(None, Some("editor".into()));
     let other = format!("{path}~");
     match way % WAYS {
@@ -179,7 +179,7 @@ async fn blame_says_where_history_was_cut() {
 }
 
 /// Returns the lines that a diff removes and adds.
-fn changes(diff: &FileDiff) -> Vec<String> {
+pub(super) fn changes(diff: &FileDiff) -> Vec<String> {
     let lines = diff.text.lines().skip(2);
     let changed = lines.filter(|it| it.starts_with(['+', '-']));
     changed.map(str::to_owned).collect()

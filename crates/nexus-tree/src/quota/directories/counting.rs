@@ -17,6 +17,14 @@ use crate::types::{At, Ino};
 /// The number of names that are counted at a time.
 const PAGE: usize = 500;
 
+impl Tree {
+    /// Forgets what the proposal with this fork has added to directories with a quota.
+    pub fn forget_proposed_load(&self, fork: u64) {
+        let mut proposed = self.quotas.directories.proposed.lock();
+        proposed.retain(|(of, _), _| *of != fork);
+    }
+}
+
 #[nexus_macros::compile_once]
 impl Tree {
     /// Applies a quota to a directory until the zone is closed. A quota without limits removes it.

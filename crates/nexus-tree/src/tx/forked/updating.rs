@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_kernel::{Op, Result, Revision, Value};
 
-use crate::forks::epochs::{SpanRecord, UpdateRecord};
+use crate::forks::epochs::SpanRecord;
 use crate::forks::rows::{Overrides, OwnRows, Place, state_in};
-use crate::forks::{Part, WHITEOUT};
+use crate::forks::{Part, UpdateRecord, WHITEOUT};
 use crate::keys;
 use crate::records::{self, Ended, InodeRecord, unreadable};
 use crate::tree::format_with_updates;

@@ -8,6 +8,7 @@ use super::contents::Texts;
 use super::in_place::InPlaceAction;
 use super::names::RemovedDirectory;
 use super::new_entry::NewEntry;
+use super::originals::Originals;
 use super::places::{DirectoryRef, Location, TargetDirectories, name_in_fork, path_in_target};
 use super::plan::Plan;
 use super::resolutions::Resolutions;
@@ -25,12 +26,15 @@ pub(super) struct Planner<'p, 'a> {
     pub tx: &'p mut Tx<'a>,
     pub sides: &'p Sides<'a>,
     pub places: TargetDirectories,
+    pub originals: Originals,
     pub strategy: MergeStrategy,
     pub resolutions: &'p Resolutions<'p>,
     pub dry_run: bool,
     /// The size of the merged texts that a dry run has kept.
     pub kept_bytes: usize,
     pub texts: &'p mut Texts,
+    /// The object stores of the git directories that have a [conflict](super::repositories).
+    pub object_stores: Vec<String>,
     pub plan: Plan,
 }
 
@@ -168,6 +172,9 @@ impl Planner<'_, '_> {
             }
             return Ok(());
         }
+        if Box::pin(self.misses_restriction(path, new)).await? {
+            return Ok(());
+        }
         let place = self.tx.resolve(&target, false).await?;
         let free = match place.end {
             End::Missing(_) => true,
@@ -267,6 +274,9 @@ impl Planner<'_, '_> {
     }
 
     pub(super) fn conflict(&mut self, kind: MergeConflictKind, path: String) -> bool {
+        if kind == MergeConflictKind::Removed && self.is_needed_object(&path) {
+            return true;
+        }
         let strategy = self.strategy_at(&path);
         self.plan.conflict(strategy, kind, path)
     }

@@ -14,7 +14,7 @@ use super::rehearsal::{Rehearsal, readable_paths};
 use super::resolutions::{self, Resolutions};
 use super::selection::Selection;
 use super::sides::Sides;
-use super::{MergeOptions, MergeReport, authors, entries};
+use super::{MergeOptions, MergeReport, authors, databases, entries};
 use crate::keys;
 use crate::session::Session;
 use crate::steps::{ATTEMPTS_MAX, TORN_MAX};
@@ -139,8 +139,11 @@ impl<'r> Job<'r> {
         if !is_decided || is_unchecked || selection.is_empty() {
             return Ok(Some(report));
         }
+        let is_closed = databases::check_closed(self.session, &sides, &selection.changes);
+        Box::pin(is_closed).await?;
         if report.applied {
             sides.admit_read().await?;
+            Box::pin(plan.keep_numbers(&sides)).await?;
         }
         if !selection.is_whole {
             selection

@@ -1,16 +1,20 @@
-//! Keeps a merge from combining an SQLite database with a journal from the other side.
+//! Keeps a merge from combining an SQLite database with a journal from the other side, or from
+//! accepting a journal that is in use.
 
 use std::collections::BTreeMap;
 
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use nexus_text::sqlite::{LOGS, database_of};
 
 use super::change::Planner;
+use super::rehearsal::readable_paths;
+use super::sides::Sides;
 use crate::history::diff_tree::TreeChange;
 use crate::history::identity::{PAGE_BYTES_MIN, is_database};
 use crate::path;
 use crate::records::InodeRecord;
 use crate::resolve::resolve;
+use crate::session::Session;
 use crate::view::View;
 
 impl Planner<'_, '_> {
@@ -62,6 +66,46 @@ impl Planner<'_, '_> {
         }
         Ok(contested)
     }
+}
+
+/// Refuses to accept the journal or shared memory of a database that a program has locked in a proposal. The
+/// next reader in the origin would remove those files, and the proposal would follow that under the program.
+pub(super) async fn check_closed(
+    merger: &Session,
+    sides: &Sides<'_>,
+    changes: &[TreeChange],
+) -> Result<()> {
+    if !sides.part.record.is_proposal() {
+        return Ok(());
+    }
+    let (fork, locked) = (sides.theirs(), merger.zone.file_locks.locked());
+    for change in changes {
+        let database = database_of(&change.path);
+        if change.new.is_none() || database == change.path {
+            continue;
+        }
+        let Ok(path) = path::normalize(database) else {
+            continue;
+        };
+        let found = Box::pin(resolve(&fork, path, false)).await?.found().ok();
+        if let Some(entry) = found
+            && locked.contains(&entry.ino)
+            && let Some(inode) = fork.inode(entry.ino).await?
+            && is_database(fork.tree, &inode.record).await?
+        {
+            let error = Error::conflict(
+                "nothing was accepted, because the author still has an SQLite database open; review \
+                 again when it is closed, or accept only the other paths",
+            );
+            let rest = database.strip_prefix(&sides.fork_path).unwrap_or(database);
+            let shared = format!("{}{rest}", sides.target.path.trim_end_matches('/'));
+            return Err(match readable_paths(merger, vec![shared]).await?.pop() {
+                Some(path) => error.with("path", path),
+                None => error,
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Returns a database and then its journals, as far as they have content.

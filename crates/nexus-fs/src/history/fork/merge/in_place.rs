@@ -117,6 +117,7 @@ async fn relink(tx: &mut Tx<'_>, path: String, target: String, origin: u64) -> R
     let record = tx.inode_mut(before).await?;
     let entry = NewEntry {
         origin,
+        keeps_number: false,
         what: NewEntryKind::Link(target),
         mode: record.mode,
         special: 0,

@@ -5,18 +5,18 @@ use std::collections::{HashMap, HashSet};
 
 use nexus_kernel::{Result, Revision};
 
-use super::change::Planner;
+use super::MergeConflictKind;
 use super::sides::Sides;
-use super::{MergeConflictKind, MergeStrategy};
 use crate::forks::Part;
 use crate::forks::epochs::ConflictRecord;
-use crate::history::diff_tree::{TreeChange, TreeChangeKind};
 use crate::keys;
 use crate::records::{self, InodeRecord};
 use crate::view::View;
 
 /// The number of rows read at a time.
 const PAGE: usize = 500;
+/// The kind of a record that is no conflict: the fork's file `base_ino` takes the place of the inherited `ino`.
+pub(super) const STAND_IN: u32 = 9;
 
 impl MergeConflictKind {
     /// Returns the number under which a conflict is stored.
@@ -44,6 +44,7 @@ pub(super) struct KeptConflicts {
     by_inode: HashMap<u64, Vec<ConflictRecord>>,
     /// The names of the entries that the origin has removed, which the fork may since have saved anew.
     removed: HashSet<(u64, String)>,
+    stand_ins: HashMap<u64, ConflictRecord>,
 }
 
 impl KeptConflicts {
@@ -52,6 +53,10 @@ impl KeptConflicts {
         let mut rows = view.scanner(keys::fork_conflicts(part.fork()), PAGE);
         while let Some(row) = rows.next_row().await? {
             let record: ConflictRecord = records::decode(row.value.bytes)?;
+            if record.kind == STAND_IN {
+                kept.stand_ins.insert(record.ino, record);
+                continue;
+            }
             if record.kind == MergeConflictKind::Removed.code() {
                 kept.removed.insert((record.parent, record.name.clone()));
             }
@@ -60,8 +65,22 @@ impl KeptConflicts {
         Ok(kept)
     }
 
+    pub(super) fn has_removals(&self) -> bool {
+        !self.removed.is_empty()
+    }
+
     pub(super) fn all(&self) -> impl Iterator<Item = &ConflictRecord> {
         self.by_inode.values().flatten()
+    }
+
+    /// Returns the conflicts and the other records.
+    pub(super) fn rows(&self) -> impl Iterator<Item = &ConflictRecord> {
+        self.all().chain(self.stand_ins.values())
+    }
+
+    /// Returns the fork's file that the update has left in place of an inherited one.
+    pub(super) fn stand_in(&self, ino: u64) -> Option<u64> {
+        self.stand_ins.get(&ino).map(|it| it.base_ino)
     }
 }
 
@@ -105,7 +124,7 @@ impl Sides<'_> {
     }
 
     /// Returns whether a new entry of the fork is one that the origin has removed.
-    async fn was_removed(&self, ino: u64) -> Result<bool> {
+    pub(super) async fn was_removed(&self, ino: u64) -> Result<bool> {
         if !self.is_before_update(self.history.base_of(ino)) {
             return Ok(false);
         }
@@ -116,31 +135,5 @@ impl Sides<'_> {
         let inode = self.theirs().inode(ino).await?;
         let place = inode.map(|it| (it.record.parent, it.record.name.clone()));
         Ok(place.is_some_and(|it| self.kept.removed.contains(&it)))
-    }
-}
-
-impl Planner<'_, '_> {
-    /// Returns the path in the target and the inode of each addition that the origin has removed, and takes
-    /// out those in which the fork does not win.
-    pub(super) async fn take_removed_entries(
-        &self,
-        changes: &mut Vec<TreeChange>,
-    ) -> Result<Vec<(String, u64)>> {
-        let (mut found, mut lost) = (Vec::new(), HashSet::new());
-        if self.sides.kept.removed.is_empty() {
-            return Ok(found);
-        }
-        for change in changes.iter() {
-            let ino = change.stat().ino.0;
-            if change.kind == TreeChangeKind::Added && self.sides.was_removed(ino).await? {
-                let path = self.path_by_name(&change.path);
-                if self.strategy_at(&path) != MergeStrategy::Theirs {
-                    lost.insert(change.path.clone());
-                }
-                found.push((path, ino));
-            }
-        }
-        changes.retain(|it| it.kind != TreeChangeKind::Added || !lost.contains(&it.path));
-        Ok(found)
     }
 }

@@ -20,6 +20,8 @@ use crate::view::View;
 pub(super) struct NewEntry {
     /// The inode of the fork that the entry stands for.
     pub origin: u64,
+    /// Whether the entry gets the [low bits](super::numbers) of that inode.
+    pub keeps_number: bool,
     pub what: NewEntryKind,
     pub mode: u32,
     pub special: u32,
@@ -71,6 +73,7 @@ impl NewEntry {
         };
         Ok(Self {
             origin: ino,
+            keeps_number: false,
             what,
             mode: record.mode,
             special: record.special,
@@ -95,6 +98,7 @@ impl NewEntry {
     }
 
     async fn make_as(self, tx: &mut Tx<'_>, path: String, exist_ok: bool) -> Result<Created> {
+        tx.reserved_ino = self.keeps_number.then_some(self.origin);
         let ino = match self.what {
             NewEntryKind::Directory => make_directory(tx, path, exist_ok).await?,
             NewEntryKind::Link(target) => applied(tx, &Step::Symlink { target, path }).await?,
@@ -103,6 +107,7 @@ impl NewEntry {
                 write(tx, path, content, options, &source).await?
             }
         };
+        tx.reserved_ino = None;
         let record = tx.inode_mut(ino).await?;
         (record.mode, record.uid, record.gid) = (self.mode, self.uid, self.gid);
         tx.set_special(ino, self.special).await?;

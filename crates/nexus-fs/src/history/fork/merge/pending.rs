@@ -9,8 +9,7 @@ use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::Context;
 
 use super::MERGE_CHANGES_MAX;
-use super::plan::reaches_hidden;
-use super::sides::Sides;
+use super::sides::{Sides, reaches_hidden};
 use crate::history::diff_tree::{DiffTreeOptions, TreeChange, TreeChangeKind};
 use crate::path;
 use crate::records::{DentryRecord, kind_code};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::{Kind, Result};
 use nexus_service_api::Action;
 
 use super::apply::{Addition, Placement};
@@ -10,10 +10,11 @@ use super::change::{Planner, TargetEntry};
 use super::contents::Texts;
 use super::in_place::{InPlaceAction, InPlaceChange};
 use super::names::{RemovedDirectory, of_kind};
+use super::originals::Originals;
 use super::pending::is_silent;
 use super::places::{TakenNames, TargetDirectories};
 use super::resolutions::Resolutions;
-use super::sides::Sides;
+use super::sides::{Sides, reaches_hidden};
 use super::{
     MergeChange, MergeChangeKind, MergeConflict, MergeConflictKind, MergeOptions, MergeStrategy,
 };
@@ -48,7 +49,17 @@ pub(super) struct Plan {
     pub moved: HashMap<String, MovedEntry>,
     /// The paths of the backups that do not get the changes of the other side.
     pub backups: BTreeSet<String>,
+    pub restricted: Vec<Restricted>,
     pub causes: Causes,
+}
+
+/// A change that cannot stay below its restriction.
+pub(super) struct Restricted {
+    pub cause: u64,
+    /// The path in the target.
+    pub path: String,
+    /// The inodes whose roles applied to that path.
+    pub chain: Vec<u64>,
 }
 
 /// Tells which change of the fork led to each part of a plan. A cause is the change's inode: the new one if it
@@ -89,21 +100,28 @@ impl Plan {
             tx,
             sides,
             places: TargetDirectories::default(),
+            originals: Originals::of(changes),
             strategy: options.strategy,
             resolutions,
             dry_run: options.dry_run,
             kept_bytes: 0,
             texts,
+            object_stores: Vec::new(),
             plan: Self::default(),
         };
+        let restricted = Box::pin(planner.take_restricted(&mut differences)).await?;
         let databases = planner.take_contested_databases(&mut differences).await?;
+        let repositories = Box::pin(planner.take_repacked_repositories(&mut differences)).await?;
         let removed = planner.take_removed_entries(&mut differences).await?;
         planner.names(&differences).await?;
+        for one in restricted {
+            planner.refuse_restricted(one);
+        }
         for (path, cause) in removed {
             planner.plan.causes.current = Some(cause);
             planner.conflict(MergeConflictKind::Removed, path);
         }
-        for (path, cause) in databases {
+        for (path, cause) in databases.into_iter().chain(repositories) {
             planner.plan.causes.current = Some(cause);
             // Only keeping the target resolves this, as for a conflict of names.
             planner.conflict(MergeConflictKind::Kind, path);
@@ -211,9 +229,29 @@ impl Plan {
     }
 }
 
-pub(super) fn reaches_hidden(sides: &Sides<'_>) -> Error {
-    Error::denied(
-        "this merge would change files that are not shared with you; ask an administrator to merge the fork",
-    )
-    .with("fork", &sides.fork_path)
+impl Planner<'_, '_> {
+    /// Returns the path in the target and the inode of each addition that the origin has removed, and takes
+    /// out those in which the fork does not win.
+    async fn take_removed_entries(
+        &self,
+        changes: &mut Vec<TreeChange>,
+    ) -> Result<Vec<(String, u64)>> {
+        let (mut found, mut lost) = (Vec::new(), HashSet::new());
+        if !self.sides.kept.has_removals() {
+            return Ok(found);
+        }
+        for change in changes.iter() {
+            let ino = change.stat().ino.0;
+            if change.kind == TreeChangeKind::Added && self.sides.was_removed(ino).await? {
+                let path = self.path_by_name(&change.path);
+                if self.strategy_at(&path) != MergeStrategy::Theirs && !self.is_needed_object(&path)
+                {
+                    lost.insert(change.path.clone());
+                }
+                found.push((path, ino));
+            }
+        }
+        changes.retain(|it| it.kind != TreeChangeKind::Added || !lost.contains(&it.path));
+        Ok(found)
+    }
 }

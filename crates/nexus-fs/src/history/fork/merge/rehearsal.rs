@@ -3,6 +3,8 @@
 //! The system does this, so that the result does not depend on who asks. Entries that the caller may not read
 //! in the target are then marked as hidden.
 
+use std::collections::HashSet;
+
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::Action;
 
@@ -11,7 +13,7 @@ use super::commit::{Job, may_be_outdated};
 use super::contents::Texts;
 use super::entries::{self, Entry, digest};
 use super::pending::changes_since;
-use super::plan::Plan;
+use super::plan::{Plan, Restricted};
 use super::resolutions::check_current;
 use super::sides::Sides;
 use crate::history::diff_tree::TreeChange;
@@ -27,6 +29,7 @@ pub(super) struct Rehearsal {
     pub entries: Vec<Entry>,
     /// The backups that the caller may read.
     pub backups: Vec<String>,
+    restricted: Vec<Restricted>,
 }
 
 impl Rehearsal {
@@ -68,16 +71,27 @@ impl Rehearsal {
         check_current(tx, &job.resolutions, &plan.conflicts).await?;
         let conflicts = std::mem::take(&mut plan.conflicts);
         let backups = std::mem::take(&mut plan.backups).into_iter().collect();
+        let restricted = std::mem::take(&mut plan.restricted);
         let (_, causes) = plan.apply(tx, &sides.target.path).await?;
         Ok(Self {
             entries: entries::list(tx, sides, &changes, &causes, &conflicts).await?,
             changes,
             backups,
+            restricted,
         })
     }
 
     async fn hide(&mut self, session: &Session, sides: &Sides<'_>) -> Result<()> {
         let (caller, top) = (&session.caller, &sides.target);
+        let mut closed = HashSet::new();
+        for one in &self.restricted {
+            if !is_allowed(caller.permit(Action::Read, &one.path, &one.chain).await)? {
+                closed.insert(one.cause);
+            }
+        }
+        for entry in &mut self.entries {
+            entry.is_hidden = entry.causes.iter().any(|it| closed.contains(it));
+        }
         if is_allowed(caller.permit(Action::Read, &top.path, &top.chain).await)?
             && is_allowed(
                 caller
@@ -88,7 +102,7 @@ impl Rehearsal {
             return Ok(());
         }
         for entry in &mut self.entries {
-            entry.is_hidden = !may_read(session, entry).await?;
+            entry.is_hidden = entry.is_hidden || !may_read(session, entry).await?;
         }
         self.backups = readable_paths(session, std::mem::take(&mut self.backups)).await?;
         Ok(())

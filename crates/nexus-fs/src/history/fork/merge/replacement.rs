@@ -30,8 +30,60 @@ impl Sides<'_> {
             .map(|last| (last.new, is_sure)))
     }
 
+    /// Works like `saved_as` for an inode of the fork's base, in whose place an update may have left another.
+    async fn saved_in_fork(&self, old: u64) -> Result<Option<(u64, bool)>> {
+        match self.kept.stand_in(old) {
+            Some(own) => self.saved_as(own, self.epoch.since).await,
+            None => self.saved_as(old, self.history.base_of(old)).await,
+        }
+    }
+
+    /// Returns the other inode that is surely the file `old` of the fork's base now.
+    async fn present_inode(&self, old: u64) -> Result<Option<u64>> {
+        Ok(match self.saved_in_fork(old).await? {
+            Some((new, true)) => Some(new),
+            _ => self.kept.stand_in(old),
+        })
+    }
+
+    /// Splits a change into a removal and an addition if it joins two different files by their name, and an
+    /// update has given one of them another inode.
+    async fn split_by_stand_ins(&self, changes: Vec<TreeChange>) -> Result<Vec<TreeChange>> {
+        let present = changes.iter().filter_map(|it| it.new.as_ref());
+        let present: HashSet<u64> = present.map(|it| it.ino.0).collect();
+        let mut moved = HashSet::new();
+        for change in &changes {
+            if let Some(old) = &change.old
+                && self.kept.stand_in(old.ino.0).is_some()
+                && let Some(new) = self.present_inode(old.ino.0).await?
+                && new != change.stat().ino.0
+                && present.contains(&new)
+            {
+                moved.extend([old.ino.0, new]);
+            }
+        }
+        let mut split = Vec::with_capacity(changes.len());
+        for mut change in changes {
+            if change.kind == TreeChangeKind::Modified
+                && let (Some(old), Some(new)) = (&change.old, &change.new)
+                && old.ino != new.ino
+                && (moved.contains(&old.ino.0) || moved.contains(&new.ino.0))
+            {
+                (change.content, change.attributes, change.metadata) = (false, false, false);
+                let mut removal = change.clone();
+                removal.path = removal.old_path.take().unwrap_or(removal.path);
+                (removal.kind, removal.new) = (TreeChangeKind::Removed, None);
+                (change.kind, change.old, change.old_path) = (TreeChangeKind::Added, None, None);
+                split.push(removal);
+            }
+            split.push(change);
+        }
+        Ok(split)
+    }
+
     /// Turns the removal and the addition of a file that the fork both moved and saved into one move.
-    pub(super) async fn pair_saves(&self, mut changes: Vec<TreeChange>) -> Result<Vec<TreeChange>> {
+    pub(super) async fn pair_saves(&self, changes: Vec<TreeChange>) -> Result<Vec<TreeChange>> {
+        let mut changes = Box::pin(self.split_by_stand_ins(changes)).await?;
         let is_plain =
             |it: &&Stat| it.kind == FileKind::File && it.links == 1 && it.special.is_none();
         let mut removed = HashMap::new();
@@ -40,9 +92,7 @@ impl Sides<'_> {
             .filter(|it| it.kind == TreeChangeKind::Removed)
         {
             if let Some(old) = change.old.as_ref().filter(is_plain)
-                && let Some((new, true)) = self
-                    .saved_as(old.ino.0, self.history.base_of(old.ino.0))
-                    .await?
+                && let Some(new) = self.present_inode(old.ino.0).await?
             {
                 removed.insert(new, (change.path.clone(), old.clone()));
             }
@@ -118,10 +168,7 @@ impl Planner<'_, '_> {
         {
             return Ok(false);
         }
-        let saved = self
-            .sides
-            .saved_as(old.ino.0, self.sides.history.base_of(old.ino.0))
-            .await?;
+        let saved = self.sides.saved_in_fork(old.ino.0).await?;
         let Some((_, is_sure)) = saved.filter(|(ino, _)| *ino == new.ino.0) else {
             return Ok(false);
         };

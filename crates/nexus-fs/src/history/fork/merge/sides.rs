@@ -282,3 +282,10 @@ async fn path_of_origin(tx: &Tx<'_>, origin: u64) -> Result<(String, u64)> {
     })?;
     Ok((path, ino))
 }
+
+pub(super) fn reaches_hidden(sides: &Sides<'_>) -> Error {
+    Error::denied(
+        "this merge would change files that are not shared with you; ask an administrator to merge the fork",
+    )
+    .with("fork", &sides.fork_path)
+}

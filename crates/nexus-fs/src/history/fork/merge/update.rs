@@ -258,6 +258,7 @@ impl<'r> Job<'r> {
                 .iter_mut()
                 .for_each(|it| it.resolved = false);
         }
+        kept.extend(conflicts::stand_ins(sides, &merged, &rebase));
         Ok(Outcome {
             wanted: Box::pin(rebase.into_overrides(rows)).await?,
             conflicts: merged.conflicts,
@@ -345,7 +346,7 @@ async fn stage(
     move_pins(tx, sides, &kept).await?;
     let key = |it: &ConflictRecord| keys::fork_conflict(fork, it.ino, it.kind);
     let staying: BTreeSet<Bytes> = kept.iter().map(key).collect();
-    for old in sides.kept.all().map(key) {
+    for old in sides.kept.rows().map(key) {
         if !staying.contains(&old) {
             tx.also(Op::Delete(old));
         }

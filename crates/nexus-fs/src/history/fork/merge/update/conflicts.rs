@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use nexus_kernel::Result;
 
 use super::super::MergeConflictKind;
+use super::super::kept::STAND_IN;
 use super::super::sides::Sides;
 use super::Merged;
 use super::rebase::Rebase;
@@ -17,10 +18,7 @@ pub(super) async fn to_keep(
     merged: &Merged,
     rebase: &Rebase<'_, '_>,
 ) -> Result<Vec<ConflictRecord>> {
-    let changes = merged.changes.iter();
-    let old_of: HashMap<u64, u64> = changes
-        .filter_map(|it| Some((it.stat().ino.0, it.old.as_ref()?.ino.0)))
-        .collect();
+    let old_of = old_inodes(merged);
     let (origin, mut kept, mut removed) = (sides.origin(), BTreeMap::new(), rebase.restored());
     for (number, conflict) in merged.conflicts.iter().enumerate() {
         let cause = merged.causes.of_conflicts.get(&number).copied();
@@ -54,6 +52,32 @@ pub(super) async fn to_keep(
         kept.insert((record.ino, record.kind), record);
     }
     Ok(kept.into_values().collect())
+}
+
+/// Describes the files of the fork that take the place of an inode from which no save in the fork leads to them.
+pub(super) fn stand_ins(
+    sides: &Sides<'_>,
+    merged: &Merged,
+    rebase: &Rebase<'_, '_>,
+) -> Vec<ConflictRecord> {
+    let old_of = old_inodes(merged);
+    let mut files = rebase.replaced_files();
+    files.retain(|(ino, own)| old_of.get(own) != Some(ino) || sides.kept.stand_in(*ino).is_some());
+    let records = files.into_iter().map(|(ino, own)| ConflictRecord {
+        ino,
+        kind: STAND_IN,
+        base_ino: own,
+        ..ConflictRecord::default()
+    });
+    records.collect()
+}
+
+/// Returns the inode that each changed entry had in the base.
+fn old_inodes(merged: &Merged) -> HashMap<u64, u64> {
+    let changes = merged.changes.iter();
+    changes
+        .filter_map(|it| Some((it.stat().ino.0, it.old.as_ref()?.ino.0)))
+        .collect()
 }
 
 /// Returns a revision and an inode that have the last content which both sides had, or zeros. An inherited

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 
+use super::super::originals::restricts;
 use super::super::pending::is_silent;
 use super::super::sides::Sides;
 use super::Merged;
-use super::restrictions::restricts;
 use crate::forks::part_of;
 use crate::forks::rows::{Overrides, OwnRows, Place, state_in};
 use crate::records::{DentryRecord, InodeRecord, unreadable};
@@ -20,6 +20,8 @@ use crate::view::View;
 
 /// The number of names read at a time.
 const PAGE: usize = 1_000;
+/// The number of accepted files for whose modification times a proposal keeps rows.
+const TIMES_MAX: usize = 1_000;
 
 type Values = BTreeMap<String, Bytes>;
 
@@ -71,6 +73,15 @@ impl<'s, 'a> Rebase<'s, 'a> {
         self.restored.clone()
     }
 
+    /// Returns each inherited file whose place a file of the fork takes, together with that file.
+    pub(super) fn replaced_files(&self) -> Vec<(u64, u64)> {
+        let is_file = |ino: &u64| matches!(self.inodes.get(ino), Some(Some(it)) if !it.0.is_dir());
+        let pairs = self.numbers.iter().map(|(ino, own)| (*ino, *own));
+        pairs
+            .filter(|(ino, _)| !self.created.contains(ino) && is_file(ino))
+            .collect()
+    }
+
     /// Returns the number that an inode of the fork has after the update.
     pub(super) fn next_number(&self, own: u64) -> u64 {
         self.directories
@@ -107,6 +118,7 @@ impl<'s, 'a> Rebase<'s, 'a> {
                     .await?;
             }
         }
+        let mut files = Vec::new();
         for (own, row) in &rows.inodes {
             self.sides.session.caller.check_may_continue()?;
             if let Some(record) = state_in::<InodeRecord>(row)?
@@ -114,7 +126,16 @@ impl<'s, 'a> Rebase<'s, 'a> {
                 && !present.contains(own)
             {
                 self.keep_unchanged(*own, &record).await?;
+                if self.is_proposed_file(&record) {
+                    files.push((*own, record));
+                }
             }
+        }
+        files.sort_by_key(|it| std::cmp::Reverse(it.1.modified));
+        files.truncate(TIMES_MAX);
+        for (own, record) in files {
+            self.sides.session.caller.check_may_continue()?;
+            Box::pin(self.keep_time(own, &record)).await?;
         }
         Ok(())
     }
@@ -280,8 +301,45 @@ impl<'s, 'a> Rebase<'s, 'a> {
             };
         }
         let before = self.sides.before_of(own).inode(own).await?;
+        // A row that is older than the origin's is left to `keep_time`, which has a limit.
+        let is_file = self.is_proposed_file(record);
+        let before = before.filter(|it| !is_file || it.record.changed < record.changed);
         if before.is_some_and(|it| it.record.modified != record.modified) {
             self.load(own).await?;
+        }
+        Ok(())
+    }
+
+    fn is_proposed_file(&self, record: &InodeRecord) -> bool {
+        !record.is_dir() && self.sides.part.record.is_proposal()
+    }
+
+    /// Keeps the modification time of an accepted file until the origin changes it, so that the author's editor
+    /// sees no change. The origin has the time of the acceptance, so that `make` notices the file there.
+    async fn keep_time(&mut self, own: u64, record: &InodeRecord) -> Result<()> {
+        let mut ino = own;
+        if !self.is_inherited(own).await? {
+            // The author has saved the file as a new inode.
+            let ours = self.sides.counterpart(own).await?;
+            match ours.and_then(|it| self.sides.part.shown(it)) {
+                Some(found) if self.is_inherited(found).await? => ino = found,
+                _ => return Ok(()),
+            }
+        }
+        let before = self.sides.before_of(own).inode(own).await?;
+        let Some((before, next)) = before.zip(self.next.inode(ino).await?) else {
+            return Ok(());
+        };
+        let (before, next) = (&before.record, &next.record);
+        if next.etag == record.etag
+            && next.modified != record.modified
+            && [record.modified, next.modified].contains(&before.modified)
+            && !self.inodes.contains_key(&ino)
+        {
+            self.load(ino).await?;
+            if let Some(Some((result, _))) = self.inodes.get_mut(&ino) {
+                result.modified = record.modified;
+            }
         }
         Ok(())
     }

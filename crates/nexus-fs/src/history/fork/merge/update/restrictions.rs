@@ -3,23 +3,10 @@
 
 use nexus_kernel::{Error, Result};
 
+use super::super::originals::restricts;
 use super::super::sides::Sides;
 use crate::tx::Tx;
 use crate::types::Ino;
-
-/// Returns whether a run fork applies a restriction of one of these inodes, or of their originals.
-pub(super) async fn restricts(sides: &Sides<'_>, mut inodes: Vec<u64>) -> Result<bool> {
-    let (view, mut next) = (sides.view, 0);
-    if !sides.part.record.is_run_fork() || !view.tree.authorizer.guards_run_forks() {
-        return Ok(false);
-    }
-    while let Some(ino) = inodes.get(next).copied() {
-        let part = view.part(ino).await?;
-        inodes.extend(part.map(|part| part.source_of(ino)));
-        next += 1;
-    }
-    view.tree.authorizer.restricts(&inodes)
-}
 
 /// Refuses a merge that takes an entry out of a restricted directory, if the origin may have added to it.
 pub(super) async fn check_moves(trial: &Tx<'_>, sides: &Sides<'_>) -> Result<()> {
