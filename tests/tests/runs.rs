@@ -25,6 +25,7 @@ mod network;
 mod on_node;
 mod other_names;
 mod points;
+mod proposing;
 mod readme;
 mod reviewing;
 mod rules;

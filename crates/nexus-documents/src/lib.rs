@@ -67,8 +67,9 @@ pub fn comparable_text(format: Format, bytes: &[u8]) -> Result<String> {
     let text = match format {
         Format::Notebook => notebook::comparable::text(&decode::text(bytes))?,
         Format::Office => office::comparable::text(bytes)?,
-        _ => return text(format, bytes),
+        _ => text(format, bytes)?,
     };
+    let text = text.replace(PAGE_BREAK, "[end of page]\n");
     check_length(&text)?;
     Ok(text)
 }

@@ -32,6 +32,7 @@
 //! | `convert` | conversions between client and filesystem types |
 #![deny(missing_docs)]
 
+mod closing;
 mod conflicts;
 mod content_cache;
 mod convert;

@@ -1,5 +1,4 @@
-//! The table of open remote files, with background tasks that renew leases, close handles and flush
-//! old writes.
+//! The table of open remote files, with background tasks that renew leases and flush old writes.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,18 +10,12 @@ use futures::stream;
 use nexus_client::{Inodes, Opened, Stat};
 use nexus_kernel::Result;
 use parking_lot::Mutex;
-use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
+use crate::closing::{Closing, NAMED_MAX};
 use crate::file::OpenFile;
 
 /// How often the leases of handles are renewed. The node expires them after a minute.
 const RENEW_EVERY: Duration = Duration::from_secs(10);
-/// How long closing a handle is delayed, so that several handles are closed in one call.
-const GATHER_FOR: Duration = Duration::from_millis(5);
-/// The delay after a call that closed several handles, because more are likely to follow.
-const GATHER_IN_BURST_FOR: Duration = Duration::from_millis(50);
-/// The maximum number of handles in one call.
-const NAMED_MAX: usize = 16_384;
 
 /// When all write-ahead logs together reach this size, the largest is flushed.
 const ALL_WALS_BYTES_MAX: usize = 128 << 20;
@@ -43,22 +36,19 @@ pub(crate) struct OpenFiles {
     made: Mutex<HashMap<u64, Opened>>,
     /// The total size of all write-ahead logs.
     held: AtomicUsize,
-    closing: UnboundedSender<u64>,
+    pub(crate) closing: Closing,
 }
 
 impl OpenFiles {
     /// Creates the table and starts its background tasks, which run until it is dropped.
     pub(crate) fn start(inodes: Inodes) -> Arc<Self> {
-        // The queue is bounded by the number of handles that were open.
-        let (closing, closed) = mpsc::unbounded_channel();
         let files = Arc::new(Self {
             writers: Mutex::default(),
             handles: Mutex::default(),
             made: Mutex::default(),
             held: AtomicUsize::new(0),
-            closing,
+            closing: Closing::start(inodes.clone()),
         });
-        tokio::spawn(close(inodes.clone(), closed));
         tokio::spawn(renew(inodes, Arc::downgrade(&files)));
         tokio::spawn(age(Arc::downgrade(&files)));
         files
@@ -88,8 +78,7 @@ impl OpenFiles {
         *users -= 1;
         if *users == 0 {
             handles.remove(&handle);
-            // Sending fails only while the volume is being dropped. The lease then expires.
-            let _ = self.closing.send(handle);
+            self.closing.add(handle);
         }
     }
 
@@ -268,33 +257,6 @@ async fn renew(inodes: Inodes, files: Weak<OpenFiles>) {
                 }),
                 failed => tracing::debug!(?failed, "cannot renew the leases of open files"),
             }
-        }
-    }
-}
-
-/// Closes queued handles in batches.
-async fn close(inodes: Inodes, mut closed: UnboundedReceiver<u64>) {
-    loop {
-        let Some(first) = closed.recv().await else {
-            return;
-        };
-        tokio::time::sleep(GATHER_FOR).await;
-        let mut handles = vec![first];
-        while handles.len() < NAMED_MAX
-            && let Ok(handle) = closed.try_recv()
-        {
-            handles.push(handle);
-        }
-        let is_burst = handles.len() > 1;
-        let close = inodes.close(handles);
-        if let Ok(Err(error)) = tokio::time::timeout(RENEW_EVERY, close).await {
-            tracing::debug!(
-                ?error,
-                "cannot close file handles; they will expire with their lease"
-            );
-        }
-        if is_burst {
-            tokio::time::sleep(GATHER_IN_BURST_FOR).await;
         }
     }
 }

@@ -397,7 +397,8 @@ impl Volume for RemoteVolume {
     }
 
     async fn sync(&self) -> Result<()> {
-        self.shared.unsynced.sync_directory().await
+        let synced = self.shared.unsynced.sync_directory();
+        futures::join!(synced, self.shared.open.closing.drain()).0
     }
 
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {

@@ -39,7 +39,10 @@ impl Site {
                     .await
                     .unwrap_or_default()
             ),
-            None => error.message().to_owned(),
+            None => match self.place_of_conflict(who, &error).await {
+                Some(place) => format!("{} (the entry{place})", error.message()),
+                None => error.message().to_owned(),
+            },
         };
         Some(format!(
             "the proposal does not show the latest changes of others: {reason}"

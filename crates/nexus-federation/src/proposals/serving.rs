@@ -7,11 +7,13 @@ use std::sync::{Arc, LazyLock};
 use nexus_api::crossing::Rewriter;
 use nexus_api::path::{is_within, parent};
 use nexus_api::proposal_paths::fork_path;
-use nexus_api::{ListDirectory, ListMounts, Rights, SearchAnswer, StatPath, Undo, ask};
+use nexus_api::{
+    ListDirectory, ListMounts, MakeFork, Rights, SearchAnswer, StatPath, Undo, ask, run_forks,
+};
 use nexus_dispatch::requests::{Feed, FindMissingGlobBase, Raw, Watch};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller};
 use nexus_fs::{At, Ino, MountPoint};
-use nexus_kernel::{Kind, Result, Revision};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_proto::v1::GetAttributesRequest;
 use nexus_service_api::helpers::none_if;
@@ -63,6 +65,20 @@ fn walks(request: &AnyRequest) -> bool {
             .is_some_and(|it| it.recursive)
 }
 
+/// Refuses to create a run fork. A review would not show it, a rejection would destroy it, and the proposal
+/// could not follow the shared tree while it exists.
+fn check_starts_no_run(request: &AnyRequest) -> Result<()> {
+    let fork = request.get::<MakeFork>();
+    let name = fork.and_then(|it| it.to.trim_end_matches('/').rsplit('/').next());
+    if name.is_some_and(run_forks::is_name) {
+        return Err(Error::unsupported(
+            "a key that can only propose cannot start a run or a sandbox on a node; run the command \
+             in a mount (`nexus mount`), where its changes become part of the proposal",
+        ));
+    }
+    Ok(())
+}
+
 #[compile_once]
 impl Site {
     pub(crate) async fn serve_proposer(
@@ -74,6 +90,7 @@ impl Site {
         if self.state.is_relaying() {
             return Err(Itinerary::decline());
         }
+        check_starts_no_run(&request)?;
         let (who, name) = (&caller.context, request.row.name);
         let opens = is_by_inode(&request) || OPENS.contains(name);
         // A client has entered a subfork by the number of its mount point.

@@ -34,6 +34,7 @@ mod updates;
 
 use lines::{Lines, Open};
 use origin::{Cut, describe};
+pub(super) use updates::origin_author;
 
 const SAVES: u32 = 10_000;
 const SAVES_MAX: u32 = 100_000;

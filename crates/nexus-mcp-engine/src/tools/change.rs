@@ -212,7 +212,15 @@ pub(crate) async fn delete(call: &Call<'_>, ask: Delete) -> Result<Answer> {
     let path = call.path(&ask.path)?;
     let revision = call.files.remove(&path, ask.recursive).await?;
     call.seen.is(&path, None);
+    let proposes = call.files.context().principal.proposal().is_some();
+    let limit = match proposes && ask.recursive {
+        true => {
+            " Once others have changed any file, it cannot restore a directory, but tells how to \
+             read the files."
+        }
+        false => "",
+    };
     Ok(Answer::Text(format!(
-        "Deleted as revision {revision}; `undo` with operation {revision} and path {path} restores it."
+        "Deleted as revision {revision}; `undo` with operation {revision} and path {path} restores it.{limit}"
     )))
 }

@@ -123,6 +123,22 @@ fn a_database_is_undone_wholly_or_is_a_conflict() {
     assert_eq!(sql(&team.ann_key, ""), "1 3 4");
 }
 
+/// A mount closes its files at the node a moment later, and longest after a burst.
+#[test]
+fn an_unmount_leaves_no_database_open() {
+    let home = Home::new();
+    let node = home.start();
+    let team = Team::of(&node);
+    let create = format!("{SQLITE} 'CREATE TABLE t (n); INSERT INTO t VALUES (1)'");
+    work(&node, &team.ann_key, &create);
+    for _ in 0..3 {
+        let script = format!("{SQLITE} 'INSERT INTO t VALUES (2)'; : 3>>app.db 4<app.db 5>a 6>b");
+        work(&node, &team.coder_key, &script);
+        ok(&team.lead, "undo --actor agent:coder");
+    }
+    assert_eq!(work(&node, &team.ann_key, &format!("{SQLITE} ''")), "1");
+}
+
 #[test]
 fn the_last_command_of_git_is_undone_as_a_whole_and_a_mount_sees_it() {
     let home = Home::new();

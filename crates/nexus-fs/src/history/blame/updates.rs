@@ -5,6 +5,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::helpers::none_if;
 
 use crate::cache::CachedInode;
+use crate::history::authorship::author;
 use crate::history::identity::before;
 use crate::history::versions::{Found, Walk};
 use crate::session::Session;
@@ -56,6 +57,28 @@ pub(super) async fn sources(
         sources.push((own.ino, at));
     }
     Ok(Some(sources))
+}
+
+/// If an update made a save by merging two contents, returns who wrote the origin's. The file itself keeps the
+/// fork's author, whose work its next merge takes. It checks no permissions.
+#[compile_once]
+pub(crate) async fn origin_author(system: &Session, save: &Found) -> Result<Option<String>> {
+    let Some(mut files) = sources(system, save).await? else {
+        return Ok(None);
+    };
+    files.push((save.ino, before(save.state.since)));
+    let (view, mut authors) = (system.view(At::Latest).await?, Vec::new());
+    for (ino, at) in files {
+        let state = view.as_of(at).inode(ino).await;
+        let Some(state) = none_if(Kind::NotFound, state)?.flatten() else {
+            continue;
+        };
+        if state.record.etag == save.state.record.etag {
+            return Ok(None);
+        }
+        authors.push(author(&state.record).to_owned());
+    }
+    Ok(authors.into_iter().next())
 }
 
 /// Returns the files of the origin that have the name or the inode of a save.

@@ -24,6 +24,7 @@ mod commit;
 mod contents;
 mod counterparts;
 mod databases;
+mod descriptions;
 mod entries;
 mod history;
 mod in_place;

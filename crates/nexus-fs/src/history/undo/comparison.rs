@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use nexus_api::proposal_paths;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::Action;
 
@@ -87,6 +88,9 @@ impl<'c> Comparison<'c> {
         has_directory: bool,
     ) -> Result<()> {
         let then = self.session.caller.resolve(&self.then, path, false).await?;
+        if proposal_paths::contains(path) {
+            Box::pin(self.check_proposal_existed(path, &then)).await?;
+        }
         self.session.caller.permit_at(Action::Read, &then).await?;
         let now = self.session.caller.resolve(&self.now, path, false).await?;
         let (was, is) = (found(&then), found(&now));
@@ -148,6 +152,24 @@ impl<'c> Comparison<'c> {
             self.came(dentry, path).await?;
         }
         Ok(())
+    }
+
+    /// Refuses a point from before a proposal's current fork or subfork, at which all its files would seem
+    /// to be missing.
+    async fn check_proposal_existed(&self, path: &str, then: &ResolvedPath<'_>) -> Result<()> {
+        let now = self.session.caller.resolve(&self.now, path, false).await?;
+        // The fork is an entry of the zone's root.
+        let top = now.chain.get(1).copied();
+        if top.is_none() || top == then.chain.get(1).copied() {
+            return Ok(());
+        }
+        self.session.caller.permit_at(Action::Read, &now).await?;
+        Err(Error::conflict(
+            "nothing was restored, because that point is from before this key's proposal began; take \
+             your own changes back with `nexus undo`, or read the old content with `nexus cat --at` \
+             and write it again",
+        )
+        .with("path", path))
     }
 
     /// Fails unless an entry that returns to its old parent ends up at the path that was asked for.

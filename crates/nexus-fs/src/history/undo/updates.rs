@@ -59,6 +59,17 @@ async fn fate(now: View<'_>, touch: &Touch) -> Result<Fate> {
     })
 }
 
+/// Explains how to get the files of a directory whose deletion is stuck.
+fn how_to_recover(deletion: Revision) -> String {
+    let before = deletion.0.saturating_sub(1);
+    format!(
+        "the deletion of this directory cannot be undone, because the fork or proposal has since been \
+         updated with the changes of others; read its files at revision {before} and write them again, \
+         with `nexus cp -r --at {before}` to a local folder and back, or with the operations `list` and \
+         `read_text` and `at` set to \"{before}\""
+    )
+}
+
 impl Collector<'_> {
     /// Drops the changes that an update has overtaken, with the earlier changes of the same inodes.
     pub(super) async fn leave_out_updated(&mut self) -> Result<()> {
@@ -80,7 +91,10 @@ impl Collector<'_> {
             }
             selection.partial.insert(touch.revision);
             if self.request.scope.root_of(&touch.path).is_some() {
-                let remainder = Remains::Updated.at(Some(touch.path.to_string()));
+                let mut remainder = Remains::Updated.at(Some(touch.path.to_string()));
+                if found == Fate::Stuck && touch.act == Act::DeleteTree {
+                    remainder.message = how_to_recover(touch.revision);
+                }
                 if matches!(what, UndoWhat::Operation(_)) {
                     return Err(Error::conflict(remainder.message).with("path", &*touch.path));
                 }

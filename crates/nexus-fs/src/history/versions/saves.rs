@@ -3,10 +3,12 @@
 use nexus_api::{ListSaves, Save};
 use nexus_kernel::{Result, Revision};
 use nexus_macros::compile_once;
+use nexus_service_api::Context;
 
 use super::page_size;
 use super::states::version;
 use super::walk::{Found, Walk};
+use crate::history::blame::origin_author;
 use crate::session::Session;
 use crate::types::At;
 
@@ -26,12 +28,17 @@ impl Session {
         let mut walk = Walk::new(self, file.ino, &file.inode);
         walk.until = until;
         let (current, mut saves) = (file.inode.record.version, Vec::new());
+        let system = Session::new(&self.zone, Context::system());
         while saves.len() < limit
             && let Some(save) = walk.next_save().await?
         {
             if save.state.since < until {
                 let is_newest = saves.is_empty() && query.before.is_none();
-                saves.push(walk.describe(&save, current, is_newest).await?);
+                let mut described = walk.describe(&save, current, is_newest).await?;
+                if let Some(author) = origin_author(&system, &save).await? {
+                    described.author = author;
+                }
+                saves.push(described);
             }
         }
         Ok(saves)

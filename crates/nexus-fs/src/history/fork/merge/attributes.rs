@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use nexus_kernel::Result;
 
 use super::change::{Planner, TargetEntry};
+use super::descriptions;
 use super::in_place::InPlaceAction;
 use super::{MergeChangeKind, MergeConflictKind};
 use crate::records::InodeRecord;
 use crate::types::SetAttributes;
+use crate::types::objects::DESCRIPTION_KEY;
 
 impl Planner<'_, '_> {
     pub(super) fn merge_attributes(
@@ -74,6 +77,15 @@ impl Planner<'_, '_> {
             if theirs == before || theirs == own {
                 continue;
             }
+            if own != before
+                && key == DESCRIPTION_KEY
+                && let Some(merged) = self.merge_description([before, theirs, own], ours)?
+            {
+                if own != Some(&merged) {
+                    set.push((key.clone(), Some(merged)));
+                }
+                continue;
+            }
             conflicts |= own != before;
             set.push((key.clone(), theirs.cloned()));
         }
@@ -86,5 +98,34 @@ impl Planner<'_, '_> {
         self.plan
             .does(ours.path.clone(), InPlaceAction::SetMetadata(set));
         Ok(())
+    }
+
+    /// Returns the S3 description for the content that was just planned, or `None` for a conflict.
+    fn merge_description(
+        &self,
+        sides: [Option<&Bytes>; 3],
+        ours: &TargetEntry,
+    ) -> Result<Option<Bytes>> {
+        let conflicts = self.plan.conflicts.iter().rev();
+        let mut conflicts = conflicts.take_while(|it| it.path == ours.path);
+        let changes = self.plan.changes.iter().rev();
+        let mut changes = changes.take_while(|it| it.path == ours.path);
+        // If one side's content wins a conflict, its description must win too.
+        if conflicts.any(|it| it.kind.concerns_content())
+            && !changes
+                .any(|it| matches!(it.kind, MergeChangeKind::Merged | MergeChangeKind::Marked))
+        {
+            return Ok(None);
+        }
+        let mut etag = ours.record.content_etag()?;
+        let planned = self.plan.in_place_changes.iter().rev();
+        for change in planned.take_while(|it| it.path == ours.path) {
+            if let InPlaceAction::Write { content, .. } = &change.act {
+                etag = Some(content.etag);
+                break;
+            }
+        }
+        let hash = etag.map(|it| it.to_string()).unwrap_or_default();
+        Ok(descriptions::merge(sides, &hash))
     }
 }
