@@ -73,7 +73,9 @@ pub fn respond(
 
 /// A preflight may not show which bucket it is for, and is then allowed if any of them allows it.
 async fn cors_of(call: &dyn S3Call, head: &Parts, address: &Address) -> S3Result<HeaderMap> {
-    let buckets = Buckets::new(call.unaudited(Context::system()));
+    let buckets = Buckets {
+        zone: call.unaudited(Context::system()),
+    };
     let mut found = Ok(HeaderMap::new());
     for bucket in address.buckets(&head.uri) {
         found = cors_headers(&buckets, bucket, &head.method, &head.headers).await;

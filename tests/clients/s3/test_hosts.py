@@ -159,7 +159,7 @@ def test_a_credential_knows_the_name_at_which_it_was_created(server: Node, host:
         assert read(connect(server, credential, name, "path"), "reports", "q1.csv") == b"the report"
 
 
-def test_a_first_request_for_a_missing_bucket_damages_nothing(server: Node) -> None:
+def test_a_first_request_for_a_missing_bucket_changes_nothing(server: Node) -> None:
     for directory in ["/empty", "/written/folder"]:
         server.nexus("mkdir", directory)
     credential = without_host(server)
@@ -169,11 +169,13 @@ def test_a_first_request_for_a_missing_bucket_damages_nothing(server: Node) -> N
         lambda s3: s3.put_object(**report, Body=b"lost"),
         lambda s3: s3.put_object(**report, Body=b"lost", ContentDisposition="attachment; filename=é"),
         lambda s3: s3.put_object(Bucket="missing", Key="written/folder", Body=b"lost"),
+        lambda s3: s3.put_object(Bucket="missing", Key="empty/new", Body=b"misplaced"),
         lambda s3: s3.copy_object(**report, CopySource="written/source"),
         lambda s3: s3.create_multipart_upload(**report),
         lambda s3: s3.put_object_tagging(**report, Tagging=tags),
         lambda s3: s3.delete_object(**report),
         # In path style, these are requests for a bucket.
+        lambda s3: s3.put_object(Bucket="missing", Key="new", Body=b""),
         lambda s3: s3.put_object_tagging(Bucket="missing", Key="empty", Tagging=tags),
         lambda s3: s3.delete_object(Bucket="missing", Key="empty"),
         lambda s3: keys(s3, "missing"),
@@ -192,26 +194,13 @@ def test_a_first_request_for_a_missing_bucket_damages_nothing(server: Node) -> N
     assert keys(server.s3(), "empty") == []
 
 
-def test_an_upload_at_a_new_name_does_not_replace_a_later_object(server: Node) -> None:
-    s3, name = client(server, "nexus.other.test", "path", None), {"Bucket": "written", "Key": "raced"}
-    upload = name | {"UploadId": s3.create_multipart_upload(**name)["UploadId"]}
-    part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"lost")["ETag"]}
-    server.nexus("write", "/written/raced", "kept")
-    with refused("InvalidRequest"):
-        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
-    assert server.rest("GET", "files/written/raced").text == "kept"
-
-
-def test_a_client_with_the_bucket_in_the_path_overwrites_after_a_listing(server: Node) -> None:
+def test_a_client_with_the_bucket_in_the_path_writes_after_a_listing(server: Node) -> None:
     credential, hosts = without_host(server), ["nexus.other.test", "nexus.localhost"]
     for host in hosts:
         s3, name = connect(server, credential, host, "path"), {"Bucket": "written", "Key": host}
-        s3.delete_object(**name)
-        s3.put_object(**name, Body=b"first")
+        server.nexus("write", f"/written/{host}", "first")
         with refused("InvalidRequest"):
             s3.put_object(**name, Body=b"lost")
-        with refused("PreconditionFailed"):
-            s3.put_object(**name, Body=b"lost", IfNoneMatch="*")
         assert read(s3, "written", host) == b"first"
         assert host in keys(s3, "written")
         s3.put_object(**name, Body=b"second")

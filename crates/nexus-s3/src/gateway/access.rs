@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use async_trait::async_trait;
 use http::request::Parts;
 use http::{Extensions, HeaderMap, Method, StatusCode, Uri};
+use nexus_dispatch::ZoneClient;
 use nexus_dispatch::s3_gateway::S3Call;
 use nexus_kernel::{Error, Kind};
 use s3s::access::{S3Access, S3AccessContext};
@@ -28,6 +29,7 @@ struct State {
     call: Arc<dyn S3Call>,
     address: Address,
     is_form: bool,
+    is_read: bool,
     length: Option<u64>,
     /// Whether `s3s` was given a secret. If it then continues, the signature is correct.
     has_secret: AtomicBool,
@@ -43,6 +45,7 @@ impl Access {
             call,
             address,
             is_form: is_form(head),
+            is_read: head.method.is_safe(),
             length: number(&head.headers, "content-length"),
             has_secret: AtomicBool::default(),
             is_audited: AtomicBool::default(),
@@ -74,13 +77,18 @@ impl Access {
         Ok(())
     }
 
-    async fn admit(&self, access_key: &str) -> S3Result<Buckets> {
+    async fn admit(&self, access_key: &str) -> S3Result<ZoneClient> {
         let admitted = self.0.call.admit(access_key).await;
         self.0.is_audited.store(true, Relaxed);
         let zone = admitted.map_err(|error| self.refuse(error))?;
-        self.0.address.check(&*self.0.call, zone.context()).await?;
-        let only_creates = matches!(self.0.address, Address::Doubtful(_));
-        Ok(Buckets { zone, only_creates })
+        let State {
+            call,
+            address,
+            is_read,
+            ..
+        } = &*self.0;
+        address.check(&**call, zone.context(), *is_read).await?;
+        Ok(zone)
     }
 
     fn refuse(&self, error: Error) -> S3Error {
@@ -137,8 +145,8 @@ impl S3Route for Access {
             .as_ref()
             .ok_or_else(anonymous)?
             .access_key;
-        let buckets = self.admit(access_key).await?;
-        operations::second_pass(buckets, request).await
+        let zone = self.admit(access_key).await?;
+        operations::second_pass(Buckets { zone }, request).await
     }
 }
 
@@ -146,7 +154,7 @@ impl S3Route for Access {
 impl S3Access for Access {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result {
         let access_key = &context.credentials().ok_or_else(anonymous)?.access_key;
-        let buckets = self.admit(access_key).await?;
+        let zone = self.admit(access_key).await?;
         let is_content = matches!(
             context.s3_op().name(),
             "PutObject" | "PostObject" | "UploadPart"
@@ -166,7 +174,7 @@ impl S3Access for Access {
                 .map_err(|error| self.refuse(error))?;
             self.0.has_document.store(true, Relaxed);
         }
-        context.extensions_mut().insert(buckets);
+        context.extensions_mut().insert(Buckets { zone });
         Ok(())
     }
 }

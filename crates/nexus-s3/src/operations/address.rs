@@ -40,8 +40,8 @@ pub(crate) enum Address {
     Path,
     /// In the path for certain, at a name that is new to a credential without a host and is added to it.
     Proved(AddS3Host),
-    /// Probably in the path, at such a name. The request may only read and create, and is refused if one
-    /// of these buckets exists, with which the host name begins.
+    /// Probably in the path, at such a name. The request may only read, and is refused if one of these
+    /// buckets exists, with which the host name begins.
     Doubtful(Vec<String>),
     /// In the path, or it is one of these, with which the host name begins. The request is refused.
     Unknown(Vec<String>),
@@ -131,21 +131,28 @@ impl Address {
 
     /// Refuses a request that may be meant for another bucket than the one in its path. Call it only
     /// after the signature has been verified, because it may add a name to the credential.
-    pub(crate) async fn check(&self, call: &dyn S3Call, who: &Context) -> S3Result {
+    pub(crate) async fn check(&self, call: &dyn S3Call, who: &Context, is_read: bool) -> S3Result {
         match self {
             Self::Host(_) | Self::Path => Ok(()),
             Self::Proved(request) => {
                 Box::pin(remember(call, who, request.clone())).await;
                 Ok(())
             }
-            Self::Doubtful(buckets) => Box::pin(check_absent(call, who, buckets)).await,
+            Self::Doubtful(buckets) if is_read => Box::pin(check_absent(call, who, buckets)).await,
+            Self::Doubtful(_) => Err(s3_error!(
+                InvalidRequest,
+                "this host name may begin with a bucket, so the request cannot change anything; \
+                 list a bucket once with this credential at this endpoint, create a credential with \
+                 `nexus --url ENDPOINT s3 credentials`, or set the node's `public_url`"
+            )),
             Self::Unknown(_) => Err(ambiguous()),
         }
     }
 }
 
 async fn check_absent(call: &dyn S3Call, who: &Context, names: &[String]) -> S3Result {
-    let buckets = Buckets::new(call.unaudited(who.clone()));
+    let zone = call.unaudited(who.clone());
+    let buckets = Buckets { zone };
     let absent = [S3ErrorCode::NoSuchBucket, S3ErrorCode::AccessDenied];
     for name in names {
         match buckets.stat(name).await {

@@ -11,10 +11,7 @@ use nexus_dispatch::requests::InBucket;
 use nexus_dispatch::{Request, ZoneClient};
 use nexus_types::objects::{Condition, Object, ObjectName, PAGE_MAX, VersionId};
 use s3s::dto::{ETag, ETagCondition, Owner, Timestamp};
-use s3s::{
-    Body, HttpResponse, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, TrailingHeaders,
-    s3_error,
-};
+use s3s::{Body, HttpResponse, S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
 
 use super::errors::{of_bucket, to_s3};
 use super::query::Query;
@@ -28,8 +25,6 @@ const SETTING_BYTES_MAX: usize = 64 << 10;
 #[derive(Clone)]
 pub(crate) struct Buckets {
     pub zone: ZoneClient,
-    /// Whether the request may be meant for another bucket, and so must leave alone all that exists.
-    pub only_creates: bool,
 }
 
 /// One request, without its input.
@@ -71,10 +66,7 @@ impl Call {
         headers: HeaderMap,
         trailers: Option<TrailingHeaders>,
     ) -> S3Result<Self> {
-        let buckets: Buckets = extensions.remove().ok_or_else(|| s3_error!(AccessDenied))?;
-        if buckets.only_creates {
-            refusals::check_at_doubtful_host(operation)?;
-        }
+        let buckets = extensions.remove().ok_or_else(|| s3_error!(AccessDenied))?;
         for (name, value) in Query::of(&extensions) {
             refusals::check_parameter(operation, name, value)?;
             refusals::check(name, value.as_bytes())?;
@@ -128,31 +120,12 @@ impl Call {
         };
         Ok(Condition {
             if_match: parse("if-match")?,
-            if_none_match: match self.buckets.only_creates {
-                true => Some("*".to_owned()),
-                false => parse("if-none-match")?,
-            },
+            if_none_match: parse("if-none-match")?,
         })
-    }
-
-    /// Replaces the error of a write that failed a [condition](Self::condition) which its client did not set.
-    pub(super) fn explain(&self, error: S3Error) -> S3Error {
-        let is_imposed = self.buckets.only_creates && self.header("if-none-match") != Some("*");
-        match is_imposed && *error.code() == S3ErrorCode::PreconditionFailed {
-            true => refusals::doubtful_host(),
-            false => error,
-        }
     }
 }
 
 impl Buckets {
-    pub(crate) fn new(zone: ZoneClient) -> Self {
-        Self {
-            zone,
-            only_creates: false,
-        }
-    }
-
     pub(super) fn path(bucket: &str) -> String {
         nexus_api::path::join("/", bucket)
     }

@@ -47,7 +47,6 @@ pub(super) async fn object(
     call: &mut Call,
     mut input: CopyObjectInput,
 ) -> S3Result<CopyObjectOutput> {
-    write::check_is_no_directory(call, &input.bucket, &input.key).await?;
     let source = take_source!(input)?;
     let original = source.find(call, false).await?.object;
     let algorithm = input
@@ -258,7 +257,7 @@ impl Source {
                 .await
             {
                 Err(error) if error.fact(nexus_api::ZONE_MOUNT).is_some() => {}
-                copied => return copied.map_err(|error| call.explain(to_s3(error))),
+                copied => return copied.map_err(to_s3),
             }
         }
         self.wanted.if_match = etag_of(original).map(ETagCondition::ETag);

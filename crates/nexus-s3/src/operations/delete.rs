@@ -9,15 +9,12 @@ use s3s::{S3Error, S3Result, s3_error};
 
 use super::call::{Call, object_name};
 use super::errors::to_s3;
-use super::read::check_is_new;
 
 pub(super) async fn one(call: &mut Call, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
-    let name = object_name(&input.key, input.version_id.as_deref())?;
-    if call.buckets.only_creates {
-        check_is_new(call, &input.bucket, name).await?;
-        return Ok(DeleteObjectOutput::default());
-    }
-    let request = DeleteObjects(vec![(name, call.condition()?)]);
+    let request = DeleteObjects(vec![(
+        object_name(&input.key, input.version_id.as_deref())?,
+        call.condition()?,
+    )]);
     let marker = call
         .buckets
         .send(&input.bucket, request)

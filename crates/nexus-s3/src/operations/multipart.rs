@@ -14,12 +14,10 @@ use s3s::{S3Error, S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
 use super::body::{Announced, incoming};
-use super::call::{Call, etag, etag_of, object_name, owner, page_size, time, version_of};
+use super::call::{Call, etag, etag_of, owner, page_size, time, version_of};
 use super::checksums::{self, Algorithm, Checksum, checksum_fields};
 use super::details::{Details, json, take_details};
-use super::read::check_is_new;
 use super::tags;
-use super::write::check_is_no_directory;
 
 /// The minimum size of every part but the last.
 const PART_BYTES_MIN: u64 = 5 << 20;
@@ -41,10 +39,6 @@ pub(super) async fn create(
     call: &mut Call,
     mut input: CreateMultipartUploadInput,
 ) -> S3Result<CreateMultipartUploadOutput> {
-    if call.buckets.only_creates {
-        check_is_new(call, &input.bucket, object_name(&input.key, None)?).await?;
-        check_is_no_directory(call, &input.bucket, &input.key).await?;
-    }
     let algorithm = input
         .checksum_algorithm
         .as_ref()
@@ -269,8 +263,7 @@ async fn join(
         parts,
         condition: call.condition()?,
     };
-    let completed = call.buckets.send(&input.bucket, request).await;
-    let object = completed.map_err(|error| call.explain(error))?;
+    let object = call.buckets.send(&input.bucket, request).await?;
     let checksum = Details::of(&object.description).checksum;
     let mut output = CompleteMultipartUploadOutput {
         location: Some(format!("/{}/{}", input.bucket, input.key)),

@@ -12,12 +12,12 @@ use s3s::dto::{
     ObjectPart, StorageClass, StreamingBlob, Timestamp, TimestampFormat,
 };
 use s3s::xml::{Serialize, Serializer};
-use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
 
 use super::call::{Call, Document, etag_of, header_map, object_name, page_size, time, version_of};
 use super::checksums::{Checksum, checksum_fields};
 use super::details::Details;
-use super::{refusals, s3cmd, tags};
+use super::{s3cmd, tags};
 
 /// The most attempts to open a range that depends on the object.
 const OPENS_MAX: usize = 8;
@@ -142,15 +142,6 @@ pub(super) async fn open(
         SlowDown,
         "the object keeps changing its size; try again"
     ))
-}
-
-/// Refuses a request at a doubtful host name if its object exists.
-pub(super) async fn check_is_new(call: &Call, bucket: &str, name: ObjectName) -> S3Result {
-    match Box::pin(open(call, bucket, name, None)).await {
-        Ok(_) => Err(refusals::doubtful_host()),
-        Err(error) if *error.code() == S3ErrorCode::NoSuchKey => Ok(()),
-        Err(error) => Err(error),
-    }
 }
 
 async fn read(call: &Call, bucket: &str, request: ReadObject) -> S3Result<OpenedObject> {

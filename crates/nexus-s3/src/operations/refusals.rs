@@ -1,4 +1,4 @@
-//! Refuses the headers and operations that ask for something which the gateway does not offer.
+//! Refuses the headers that ask for something which the gateway does not offer.
 
 use s3s::{S3Error, S3Result, s3_error};
 
@@ -55,25 +55,6 @@ pub(super) fn no_acls() -> S3Error {
     s3_error!(
         AccessControlListNotSupported,
         "buckets have no ACLs; give access with `nexus share`, or with a presigned URL"
-    )
-}
-
-/// Refuses the operations that can only change what exists. Those on objects check their key later.
-pub(super) fn check_at_doubtful_host(operation: &str) -> S3Result {
-    let is_allowed = ["get_", "head_", "list_", "create_", "upload_part"]
-        .iter()
-        .any(|it| operation.starts_with(*it))
-        || operation.ends_with("_object")
-        || operation.ends_with("_multipart_upload");
-    is_allowed.then_some(()).ok_or_else(doubtful_host)
-}
-
-pub(super) fn doubtful_host() -> S3Error {
-    s3_error!(
-        InvalidRequest,
-        "this host name may begin with a missing bucket, so the request cannot replace, change or \
-         delete anything; list the bucket once with this credential at this endpoint, create a \
-         credential with `nexus --url ENDPOINT s3 credentials`, or set the node's `public_url`"
     )
 }
 

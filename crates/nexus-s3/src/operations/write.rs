@@ -12,7 +12,7 @@ use super::call::{Call, etag_of, object_name, version_of};
 use super::checksums::{Checksum, checksum_fields};
 use super::details::{Details, take_details};
 use super::errors::to_s3;
-use super::{refusals, tags};
+use super::tags;
 
 pub(super) async fn put(call: &mut Call, mut input: PutObjectInput) -> S3Result<PutObjectOutput> {
     let checksum = checksum_fields!(input).take()?;
@@ -26,11 +26,7 @@ pub(super) async fn put(call: &mut Call, mut input: PutObjectInput) -> S3Result<
         Ok(object) => object,
         Err(error) => {
             // pyarrow puts every directory above its files, even with a key for only the last one.
-            let denied = directory.filter(|_| match error.code() {
-                S3ErrorCode::AccessDenied => true,
-                S3ErrorCode::InvalidRequest => call.buckets.only_creates,
-                _ => false,
-            });
+            let denied = directory.filter(|_| *error.code() == S3ErrorCode::AccessDenied);
             if let Some(path) = denied
                 && is_directory(call, path).await
             {
@@ -70,16 +66,6 @@ async fn is_directory(call: &Call, path: String) -> bool {
     stat.is_ok_and(|it| it.is_dir())
 }
 
-/// Refuses a write at a doubtful host name if its key is a directory. The write would change that
-/// directory, or replace it if it is empty, and no condition prevents this.
-pub(super) async fn check_is_no_directory(call: &Call, bucket: &str, key: &str) -> S3Result {
-    let names = key.trim_end_matches('/');
-    if call.buckets.only_creates && is_directory(call, format!("/{bucket}/{names}")).await {
-        return Err(refusals::doubtful_host());
-    }
-    Ok(())
-}
-
 pub(super) async fn store(
     call: &Call,
     bucket: &str,
@@ -87,7 +73,6 @@ pub(super) async fn store(
     announced: Announced,
     body: ByteStream,
 ) -> S3Result<Object> {
-    check_is_no_directory(call, bucket, &key).await?;
     let (condition, copied_from) = (call.condition()?, announced.copied_from.clone());
     let (content, description) = announced.content(body).await.map_err(to_s3)?;
     call.buckets
@@ -102,7 +87,6 @@ pub(super) async fn store(
             },
         )
         .await
-        .map_err(|error| call.explain(error))
 }
 
 pub(super) async fn post(call: &mut Call, mut form: PostObjectInput) -> S3Result<PostObjectOutput> {
