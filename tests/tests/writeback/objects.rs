@@ -1,6 +1,8 @@
 //! Checks that the local object store keeps blobs durable on a disk where writeback fails.
 
 use std::fs::{self, File};
+use std::io;
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -11,8 +13,9 @@ use nexus_driver_local::{LocalConfig, LocalObjectStore};
 use nexus_kernel::{Durability, ObjectKey, ObjectStore, PutMode, PutOptions};
 use nexus_service_api::SystemClock;
 use nexus_tests::{Random, run};
-use rustix::fs::syncfs;
+use rustix::fs::{Advice, fadvise, syncfs};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
+use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice};
 use tempfile::TempDir;
 
 use super::disk::ThinDisk;
@@ -136,22 +139,57 @@ async fn fail_once(disk: &ThinDisk, store: &LocalObjectStore) {
     store.checkpoint().await.expect("there is room again");
 }
 
-/// What nobody waited for is durable once a flush says so, also when an earlier flush failed.
-#[tokio::test]
-async fn a_flush_that_says_yes_after_one_that_failed_is_true() {
-    let disk = ThinDisk::new();
+/// Fills the disk, and returns a store with blobs that are only in the page cache, and their files.
+async fn with_unflushed_blobs(disk: &ThinDisk) -> (LocalObjectStore, Vec<File>) {
     let store = open(disk.files());
     put(&store, BLOBS, Durability::Sync).await;
     disk.fill();
     for number in 0..BLOBS {
         put(&store, number, Durability::Relaxed).await;
     }
+    let staged = fs::read_dir(disk.files().join("staged")).expect("the store has created it");
+    let files = staged.map(|entry| File::open(entry?.path()));
+    let files: Vec<File> = files.collect::<io::Result<_>>().expect("they are ours");
+    assert!(files.len() as u64 >= BLOBS);
+    (store, files)
+}
+
+/// Returns a pipe that refers to the cached pages of a file, and so keeps the kernel from evicting them.
+fn pin_pages(file: &File) -> OwnedFd {
+    const BYTES_MAX: usize = 1 << 20;
+    let (reader, writer) = pipe_with(PipeFlags::CLOEXEC).expect("descriptors are left");
+    fcntl_setpipe_size(&writer, BYTES_MAX).expect("these tests run as root");
+    let flags = SpliceFlags::empty();
+    while splice(file, None, &writer, None, BYTES_MAX, flags).expect("it is cached") > 0 {}
+    reader
+}
+
+/// What nobody waited for is durable once a flush says so, also when an earlier flush failed.
+#[tokio::test]
+async fn a_flush_that_says_yes_after_one_that_failed_is_true() {
+    let disk = ThinDisk::new();
+    let (store, files) = with_unflushed_blobs(&disk).await;
+    let pins: Vec<OwnedFd> = files.iter().map(pin_pages).collect();
     store.sync().await.expect_err("the disk is full");
     disk.free();
     store.sync().await.expect("there is room again");
-    drop(store);
+    drop((store, files, pins));
     disk.remount();
     assert_eq!(found(&open(disk.files())).await, BLOBS);
+}
+
+/// The kernel may evict pages whose writeback has failed, and no flush can save their blobs then.
+#[tokio::test]
+async fn a_flush_reports_blobs_that_the_kernel_has_dropped() {
+    let disk = ThinDisk::new();
+    let (store, files) = with_unflushed_blobs(&disk).await;
+    store.sync().await.expect_err("the disk is full");
+    for file in &files {
+        fadvise(file, 0, None, Advice::DontNeed).expect("it is a file");
+    }
+    disk.free();
+    let error = store.sync().await.expect_err("the blobs are gone");
+    assert!(error.message().contains("the disk lost data"), "{error}");
 }
 
 /// A start that fails because the disk does leaves nothing that a later start trusts: blobs that were
