@@ -26,6 +26,7 @@ mod reviewed_at_random;
 mod updates;
 mod updates_later;
 mod updates_of_moves;
+mod updates_unseen;
 mod updates_with;
 
 use Do::{Link, Mkdir, Mode, Remove, Rename, Tag, Write};

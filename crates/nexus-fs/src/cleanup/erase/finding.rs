@@ -1,6 +1,6 @@
 //! Finds every inode that is, or has ever been, at or below a path that is being erased.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 
 use nexus_kernel::{Error, Kind, Result, Revision};
@@ -230,13 +230,17 @@ async fn entries(view: View<'_>, directory: &Named, only: Option<&str>) -> Resul
             current.push((name, dentry, since..u64::MAX));
         }
     }
-    for (name, dentry, during) in Box::pin(once_inherited(view, parent, only)).await? {
+    let mut inherited = Box::pin(once_inherited(view, parent, only)).await?;
+    let former = former_names(view, parent, only).await?;
+    let known = [&current[..], &inherited[..], &former[..]];
+    let pinned = Box::pin(only_pinned(view, directory, only, known)).await?;
+    inherited.extend(pinned);
+    for (name, dentry, during) in inherited {
         // A file that the fork has never changed has no content of its own.
         if dentry.is_dir() || !states(view, dentry.ino).await?.is_empty() {
             add(&name, dentry, during.start, during.end);
         }
     }
-    let former = former_names(view, parent, only).await?;
     for (name, dentry, during) in current.into_iter().chain(former) {
         add(&name, dentry, during.start, during.end);
     }
@@ -284,6 +288,61 @@ async fn once_inherited(view: View<'_>, parent: u64, only: Option<&str>) -> Resu
         }
     }
     Ok(names)
+}
+
+/// Returns the names that a directory of an updated fork has in snapshots and other pinned states, unless
+/// they are `known`. Retention collects the epochs after such a state, and with them the history of its names.
+async fn only_pinned(
+    view: View<'_>,
+    directory: &Named,
+    only: Option<&str>,
+    known: [&[Held]; 3],
+) -> Result<Vec<Held>> {
+    let (parent, mut found) = (directory.dentry.ino, Vec::<Held>::new());
+    let Some(part) = view.part(parent).await? else {
+        return Ok(found);
+    };
+    let updated = view.tree.epoch(&part, None).await?.since;
+    let since = part.since.max(Revision(directory.during.start));
+    let end = updated.min(view.tree.oldest_readable());
+    let end = end.min(Revision(directory.during.end));
+    if since >= end {
+        return Ok(found);
+    }
+    let mut times = HashMap::<(String, u64), Vec<Range<u64>>>::new();
+    for (name, dentry, during) in known.concat() {
+        times.entry((name, dentry.ino)).or_default().push(during);
+    }
+    let mut pins = BTreeSet::new();
+    for row in all(view, keys::pins_between(since, end)).await? {
+        pins.insert(keys::pinned_revision(&row.key).0);
+    }
+    // The position in `found` of each entry of the previous pin.
+    let mut last = HashMap::<(String, u64), usize>::new();
+    for at in pins {
+        let (then, previous) = (view.as_of(Revision(at)), std::mem::take(&mut last));
+        let names = match only {
+            Some(name) => vec![name.to_owned()],
+            None => names_in(then, parent).await?,
+        };
+        for name in names {
+            let Some((dentry, _)) = unless_collected(then.dentry(parent, &name).await)? else {
+                continue;
+            };
+            let key = (name, dentry.ino);
+            let ranges = times.get(&key).map_or(&[][..], Vec::as_slice);
+            if ranges.iter().any(|during| during.contains(&at)) {
+                continue;
+            }
+            let position = previous.get(&key).copied().unwrap_or(found.len());
+            match found.get_mut(position) {
+                Some((_, _, during)) => during.end = at + 1,
+                None => found.push((key.0.clone(), dentry, at..at + 1)),
+            }
+            last.insert(key, position);
+        }
+    }
+    Ok(found)
 }
 
 /// Translates a former name of the origin, if the fork's directory `dir` had it until an update.
