@@ -146,7 +146,10 @@ impl Session {
             self.caller
                 .permit_asked(Action::Stat, asked, (&path, &chain))
                 .await?;
-            let (dentry, _) = found.ok_or_else(|| not_found(&path))?;
+            let Some((dentry, _)) = found else {
+                entries::check_not_renumbered(&view, parent).await?;
+                return Err(not_found(&path));
+            };
             match self.attributes_of(dentry.ino).await? {
                 Some(stat) => return Ok(stat),
                 None if torn == TORN_MAX => return Err(not_found(&path)),
@@ -240,6 +243,9 @@ impl Session {
         let mut after = after.map(str::to_owned);
         loop {
             let (children, last) = view.children(dir.0, after.as_deref(), limit).await?;
+            if children.is_empty() {
+                entries::check_not_renumbered(&view, dir).await?;
+            }
             let entries = entries::listed(&view, &directory, children).await?;
             let visible = crate::files::list::visible(self, &chain, entries).await?;
             // An empty result means the end, so skip pages that are entirely hidden.

@@ -82,7 +82,7 @@ impl Session {
             // Reading one extra entry shows whether there is another page.
             let more = walk.fill(&mut entries, options.limit).await?;
             if options.details {
-                add_details(&view, &mut entries).await?;
+                add_details(self, &view, &mut entries).await?;
             }
             let mut unreachable = walk.outages.take().unwrap_or_default().paths;
             let next = entries
@@ -154,17 +154,45 @@ fn cursor(dir: &str, last: &str) -> String {
     format!("{CURSOR}{rest}")
 }
 
-pub(crate) async fn add_details(view: &View<'_>, entries: &mut Vec<DirEntry>) -> Result<()> {
+pub(crate) async fn add_details(
+    session: &Session,
+    view: &View<'_>,
+    entries: &mut Vec<DirEntry>,
+) -> Result<()> {
     let inos: Vec<u64> = entries.iter().map(|entry| entry.ino.0).collect();
     let inodes = view.inodes(&inos).await?;
     for (entry, inode) in entries.iter_mut().zip(inodes) {
         if let Some(inode) = inode {
             entry.stat = Some(stat_of(view, entry.ino.0, &inode).await?);
+            continue;
+        }
+        let now = session.renumbered(*view, Action::Stat, entry).await?;
+        if let Some(now) = now {
+            entry.ino = Ino(now.ino);
+            entry.stat = Some(stat_of(view, now.ino, &now.inode).await?);
         }
     }
     // Omit entries deleted between the two reads, as a slightly later listing would.
     entries.retain(|entry| entry.stat.is_some());
     Ok(())
+}
+
+/// Returns the inodes from the root to a directory, if an update of its fork has [renumbered](Session::renumbered)
+/// it.
+pub(crate) async fn renumbered_directory(
+    session: &Session,
+    view: View<'_>,
+    path: String,
+    ino: u64,
+) -> Result<Option<Vec<u64>>> {
+    let entry = DirEntry {
+        path,
+        ino: Ino(ino),
+        kind: FileKind::Directory,
+        stat: None,
+    };
+    let now = session.renumbered(view, Action::Stat, &entry).await?;
+    Ok(now.map(|it| it.chain))
 }
 
 /// A directory that is being read, and the position in it.
@@ -237,7 +265,12 @@ impl<'a> Walk<'a> {
             if !self.recursive {
                 break;
             }
-            let dentry = self.view.dentry(ino, name).await?;
+            let mut dentry = self.view.dentry(ino, name).await?;
+            if dentry.is_none()
+                && let Some(ino) = self.follow_update().await?
+            {
+                dentry = self.view.dentry(ino, name).await?;
+            }
             match dentry {
                 Some((dentry, _)) if kind_of(dentry.kind)? == FileKind::Directory => {
                     let entry = DirEntry {
@@ -261,6 +294,20 @@ impl<'a> Walk<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Continues in the new inode of the directory that is being read, if it has one, and returns that.
+    async fn follow_update(&mut self) -> Result<Option<u64>> {
+        let level = self.levels.last_mut().expect("a directory is being read");
+        let path = level.path.clone();
+        let Some(chain) = renumbered_directory(self.session, self.view, path, level.ino).await?
+        else {
+            return Ok(None);
+        };
+        level.ino = *chain.last().expect("a chain begins with the root");
+        // Other roles may apply below the new inode.
+        (self.chain, self.sees_all) = (chain, false);
+        Ok(Some(level.ino))
     }
 
     fn descend(&mut self, ino: u64, path: String) {
@@ -347,11 +394,15 @@ impl<'a> Walk<'a> {
 
     async fn load(&mut self, want: usize) -> Result<()> {
         self.session.caller.check_may_continue()?;
-        let level = self.levels.last_mut().expect("there is a level to load");
+        let level = self.levels.last().expect("there is a level to load");
         let (children, last) = self
             .view
             .children(level.ino, level.after.as_deref(), want)
             .await?;
+        if children.is_empty() && self.follow_update().await?.is_some() {
+            return Ok(());
+        }
+        let level = self.levels.last_mut().expect("there is a level to load");
         level.more = last.is_some();
         level.after = last;
         let mut entries = Vec::with_capacity(children.len());

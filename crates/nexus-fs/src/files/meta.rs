@@ -16,7 +16,7 @@ use crate::keys;
 use crate::path;
 use crate::resolve::ResolvedPath;
 use crate::session::Session;
-use crate::steps::Step;
+use crate::steps::{Step, TORN_MAX};
 use crate::types::{At, Changed, DirEntry, FileKind, Ino, ListOptions, ListPage};
 use crate::view::View;
 
@@ -310,10 +310,21 @@ impl Session {
     }
 
     async fn all_metadata(&self, path: &str, at: At) -> Result<BTreeMap<String, Bytes>> {
-        let view = self.view(at).await?;
-        let place = self.caller.resolve(&view, path, true).await?;
-        self.caller.permit_at(Action::Read, &place).await?;
-        view.metadata_of(place.found()?.ino).await
+        let (view, mut torn) = (self.view(at).await?, 0);
+        loop {
+            let place = self.caller.resolve(&view, path, true).await?;
+            self.caller.permit_at(Action::Read, &place).await?;
+            let ino = place.found()?.ino;
+            let epoch = view.current_epoch(ino).await?;
+            let values = view.metadata_of(ino).await?;
+            // An update of a fork replaces its rows, and can give the path another inode.
+            let is_whole = epoch.is_none()
+                || view.inode(ino).await?.is_some() && view.current_epoch(ino).await? == epoch;
+            if is_whole || torn == TORN_MAX {
+                return Ok(values);
+            }
+            torn += 1;
+        }
     }
 }
 

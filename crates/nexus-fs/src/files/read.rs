@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::Action;
+use nexus_tree::Compiled;
 
 use crate::cache::CachedInode;
 use crate::caller::{ContentRead, ReadKind};
+use crate::forks::is_forked;
 use crate::records::unreadable;
 use crate::resolve::{ResolvedPath, not_found};
 use crate::resources::reserve_to_read;
 use crate::session::Session;
 use crate::steps::{TORN_MAX, is_a_directory};
-use crate::types::{At, Content, FileBytes, FileKind, Ino, Stat};
+use crate::types::{At, Content, DirEntry, FileBytes, FileKind, Ino, Stat};
 use crate::view::View;
 
 /// The fact of the error for a file that its attached store has listed with a wrong size.
@@ -217,6 +219,44 @@ impl Session {
             tokio::task::yield_now().await;
         }
     }
+}
+
+impl Session {
+    /// Looks a listed entry of a fork up again, and returns it if it now has another inode. An update of
+    /// the fork can renumber an entry, which leaves the old inode missing and without entries.
+    pub(crate) fn renumbered<'a>(
+        &'a self,
+        view: View<'a>,
+        action: Action,
+        entry: &'a DirEntry,
+    ) -> Compiled<'a, Option<Renumbered>> {
+        Box::pin(async move {
+            if view.at.is_some() || !is_forked(entry.ino.0) {
+                return Ok(None);
+            }
+            let found = self.resolve_permitted(&view, action, &entry.path, false);
+            let Found { place, ino, inode } = match found.await {
+                Ok(found) => found,
+                Err(error) => {
+                    return match error.kind() {
+                        Kind::NotFound | Kind::PermissionDenied | Kind::WrongType => Ok(None),
+                        _ => Err(error),
+                    };
+                }
+            };
+            let is_alike = place.links.is_empty() && place.kind() == Some(entry.kind);
+            let chain = place.chain.to_vec();
+            Ok((is_alike && ino != entry.ino.0).then_some(Renumbered { ino, inode, chain }))
+        })
+    }
+}
+
+/// The result of [`Session::renumbered`].
+pub(crate) struct Renumbered {
+    pub ino: u64,
+    pub inode: Arc<CachedInode>,
+    /// The inodes from the root to the entry.
+    pub chain: Vec<u64>,
 }
 
 /// A resolved path and its inode.

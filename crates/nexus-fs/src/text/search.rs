@@ -140,7 +140,7 @@ impl Session {
                     found.finish().report()?;
                     return;
                 }
-                add_details(&view, &mut entries).await?;
+                add_details(&session, &view, &mut entries).await?;
                 for entry in entries {
                     yield entry;
                 }

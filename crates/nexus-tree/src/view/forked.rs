@@ -71,7 +71,8 @@ impl View<'_> {
         }
     }
 
-    async fn current_epoch(&self, ino: u64) -> Result<Option<Epoch>> {
+    /// Returns the epoch of an inode's fork, if an update can change it in this view.
+    pub async fn current_epoch(&self, ino: u64) -> Result<Option<Epoch>> {
         match self.part(ino).await?.filter(|_| self.at.is_none()) {
             Some(part) => self.epoch(&part).await.map(Some),
             None => Ok(None),

@@ -3,7 +3,9 @@
 use nexus_kernel::Result;
 
 use crate::files::read::stat_of;
+use crate::forks::is_forked;
 use crate::path;
+use crate::places::gone;
 use crate::records::kind_of;
 use crate::types::{DirEntry, Ino};
 use crate::view::{Child, View};
@@ -30,4 +32,13 @@ pub(super) async fn listed(
         });
     }
     Ok(entries)
+}
+
+/// Fails if a directory in which nothing was found is gone, because an update of its fork has renumbered it.
+/// The mount then looks its path up again.
+pub(super) async fn check_not_renumbered(view: &View<'_>, dir: Ino) -> Result<()> {
+    if is_forked(dir.0) && view.inode(dir.0).await?.is_none() {
+        return Err(gone(dir.0));
+    }
+    Ok(())
 }

@@ -148,7 +148,7 @@ impl PastZone {
             let entries = listed(&view, directory, children).await?;
             let mut entries = visible(&self.session, chain, entries).await?;
             if details {
-                add_details(&view, &mut entries).await?;
+                add_details(&self.session, &view, &mut entries).await?;
             }
             if !entries.is_empty() || last.is_none() {
                 return Ok(entries);

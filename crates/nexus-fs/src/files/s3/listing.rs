@@ -18,6 +18,7 @@ use crate::records::{self, MOUNT};
 use crate::types::objects::{
     DESCRIPTION_KEY, Description, ListObjects, Object, ObjectPage, PAGE_MAX, VersionId,
 };
+use crate::types::{DirEntry, FileKind, Ino};
 use crate::view::View;
 use crate::{keys, path};
 
@@ -73,11 +74,11 @@ impl Bucket {
                 None => entries.extend(versions.into_iter().map(|it| (key.clone(), Some(it)))),
             }
             if files.len() == DESCRIPTIONS_MAX || entries.len() + files.len() > request.limit {
-                self.describe(std::mem::take(&mut files), &mut entries)
+                self.describe(&request.base, std::mem::take(&mut files), &mut entries)
                     .await?;
             }
         }
-        self.describe(files, &mut entries).await?;
+        self.describe(&request.base, files, &mut entries).await?;
         entries.sort_by(|a, b| a.0.cmp(&b.0));
         let is_truncated = entries.len() > request.limit && request.limit > 0;
         entries.truncate(request.limit);
@@ -89,14 +90,34 @@ impl Bucket {
     }
 
     /// Adds the objects of those inodes that still exist.
-    async fn describe(&self, files: Vec<(String, u64)>, entries: &mut Entries) -> Result<()> {
+    async fn describe(
+        &self,
+        base: &str,
+        files: Vec<(String, u64)>,
+        entries: &mut Entries,
+    ) -> Result<()> {
         if files.is_empty() {
             return Ok(());
         }
         let (view, inos) = (self.view(), Vec::from_iter(files.iter().map(|it| it.1)));
         let inodes = inodes_of(view, &inos).await?;
         let rows = rows_of(view, &inos, |ino| keys::metadata(ino, DESCRIPTION_KEY)).await?;
-        for (((key, ino), inode), row) in files.into_iter().zip(inodes).zip(rows) {
+        for (((key, mut ino), mut inode), row) in files.into_iter().zip(inodes).zip(rows) {
+            if inode.is_none() {
+                let entry = DirEntry {
+                    path: path::join(&self.path, &key[base.len()..]),
+                    ino: Ino(ino),
+                    kind: match key.ends_with('/') {
+                        true => FileKind::Directory,
+                        false => FileKind::File,
+                    },
+                    stat: None,
+                };
+                let now = self.files.renumbered(view, Action::Stat, &entry).await?;
+                if let Some(now) = now {
+                    (ino, inode) = (now.ino, Some(now.inode));
+                }
+            }
             let Some(inode) = inode else { continue };
             let is_newer = row.as_ref().is_some_and(|it| it.revision > inode.revision);
             let mut stored = row.map(|it| it.bytes);

@@ -9,7 +9,7 @@ use nexus_kernel::Result;
 use nexus_service_api::Target;
 
 use super::bucket::Bucket;
-use crate::files::list::{PAGE, visible};
+use crate::files::list::{PAGE, renumbered_directory, visible};
 use crate::records::{DentryRecord, MOUNT, kind_of, unreadable};
 use crate::types::objects::ListObjects;
 use crate::types::{DirEntry, FileKind, Ino};
@@ -149,6 +149,7 @@ impl<'a> KeyWalk<'a> {
         );
         let level = self.levels.last_mut().expect("there is a level to load");
         let (mut children, mut former) = (Vec::new(), Vec::new());
+        let began_after = level.after.clone();
         let rest = self.from.strip_prefix(&level.base).unwrap_or_default();
         let start = rest.split_inclusive('/').next().unwrap_or_default();
         if start > level.after.as_str() {
@@ -167,19 +168,22 @@ impl<'a> KeyWalk<'a> {
         let after = &level.after[..level.after.ceil_char_boundary(path::NAME_BYTES_MAX)];
         let after = after.split('\0').next().filter(|it| !it.is_empty());
         let (page, mut last) = view.children(directory, after, level.page).await?;
+        if page.is_empty() {
+            let path = path::join(&self.bucket.path, &level.base[self.base_bytes..]);
+            let chain = renumbered_directory(&self.bucket.files, view, path, directory).await?;
+            if let Some(chain) = chain {
+                (level.after, self.chain, self.sees_all) = (began_after, chain, false);
+                return Ok(());
+            }
+        }
         children.extend(page);
         if self.with_history {
-            let page = view
-                .scan(keys::dentries_history(directory, after), level.page)
-                .await?;
+            let history = keys::dentries_history(directory, after);
+            let page = view.scan(history, level.page).await?;
             for row in &page.entries {
                 let parsed = keys::parse_dentry_history(&row.key);
-                former.push(
-                    parsed
-                        .ok_or_else(|| unreadable("dentry history"))?
-                        .0
-                        .to_owned(),
-                );
+                let (name, _) = parsed.ok_or_else(|| unreadable("dentry history"))?;
+                former.push(name.to_owned());
             }
             last = last
                 .into_iter()
@@ -192,13 +196,8 @@ impl<'a> KeyWalk<'a> {
             );
         }
         if !self.sees_all {
-            children = only_visible(
-                self.bucket,
-                &self.chain,
-                &level.base[self.base_bytes..],
-                children,
-            )
-            .await?;
+            let base = &level.base[self.base_bytes..];
+            children = only_visible(self.bucket, &self.chain, base, children).await?;
         }
         for Child { name, dentry } in children {
             match kind_of(dentry.kind)? {

@@ -8,6 +8,7 @@ use async_stream::try_stream;
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use nexus_kernel::{Error, Result};
 use nexus_resources::memory::{self, Growing};
+use nexus_service_api::Action;
 
 use super::GrepQuery;
 use super::lines::{Batch, Piece, Plan};
@@ -20,6 +21,7 @@ use crate::path;
 use crate::records::InodeRecord;
 use crate::session::Session;
 use crate::text::pattern::PathPattern;
+use crate::types::Ino;
 use crate::view::View;
 
 /// A batch is full when it has this many bytes, or `BATCH_FILES` pieces.
@@ -130,9 +132,9 @@ struct File {
 
 impl<'a> Reader<'a> {
     /// Streams the pieces of these files, in order.
-    fn read(&'a self, entries: Vec<Readable>) -> impl Stream<Item = Result<Piece>> + 'a {
+    fn read(&'a self, mut entries: Vec<Readable>) -> impl Stream<Item = Result<Piece>> + 'a {
         try_stream! {
-            let inodes = self.inodes(&entries).await?;
+            let inodes = self.inodes(&mut entries).await?;
             // A file that was deleted meanwhile has no inode.
             let files = entries.into_iter().zip(inodes).filter_map(|((entry, chain), inode)| {
                 let inode = inode.filter(|inode| (1..=self.bytes_max).contains(&inode.record.size))?;
@@ -160,17 +162,39 @@ impl<'a> Reader<'a> {
         self.reserved.raise(bytes, memory::reserve).await
     }
 
-    async fn inodes(&self, entries: &[Readable]) -> Result<Vec<Option<Arc<CachedInode>>>> {
+    async fn inodes(&self, entries: &mut [Readable]) -> Result<Vec<Option<Arc<CachedInode>>>> {
         let inos: Vec<u64> = entries.iter().map(|(entry, _)| entry.ino.0).collect();
-        if let Ok(inodes) = self.view.inodes(&inos).await {
+        if let Ok(mut inodes) = self.view.inodes(&inos).await {
+            self.follow_updates(entries, &mut inodes).await?;
             return Ok(inodes);
         }
         let mut inodes = Vec::with_capacity(entries.len());
-        for (entry, _) in entries {
+        for (entry, _) in &*entries {
             let inode = self.view.inode(entry.ino.0).await;
             inodes.push(inode.or_else(|error| self.missed.note(&entry.path, error))?);
         }
         Ok(inodes)
+    }
+
+    /// Fills in the files to which an update of their fork has given other inodes since they were listed.
+    async fn follow_updates(
+        &self,
+        entries: &mut [Readable],
+        inodes: &mut [Option<Arc<CachedInode>>],
+    ) -> Result<()> {
+        for ((entry, chain), inode) in entries.iter_mut().zip(inodes) {
+            if inode.is_some() {
+                continue;
+            }
+            let now = self
+                .session
+                .renumbered(self.view, Action::Read, entry)
+                .await?;
+            if let Some(now) = now {
+                (entry.ino, *chain, *inode) = (Ino(now.ino), now.chain, Some(now.inode));
+            }
+        }
+        Ok(())
     }
 
     /// Returns how many bytes of a file count against the read-ahead limit of a multi-line search.

@@ -1,10 +1,14 @@
 //! Tests that the update of a fork hides nothing from erasures, listings, open files and rollbacks.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use async_trait::async_trait;
+use futures::TryStreamExt;
 use nexus_api::{RetentionLimits, UpdateFork, ask};
-use nexus_fs::NewSnapshot;
-use nexus_kernel::Timestamp;
+use nexus_fs::{GrepQuery, ListOptions, NewSnapshot, Zone, ZoneConfig};
+use nexus_kernel::{Result, Timestamp};
+use nexus_service_api::{Action, Authorizer, Target};
 
 use super::*;
 use crate::support::text_at;
@@ -60,6 +64,91 @@ async fn an_erasure_finds_a_file_that_only_a_snapshot_holds() {
             let left = text_at(&files, "/f/d/secret", then.clone()).await;
             assert_eq!(left, "", "{deeds:?} {path}");
             assert_eq!(text_at(&files, "/t/d/x", then).await, "x\n");
+        }
+    }
+}
+
+/// Allows everything, and updates the fork in the middle of a request, after a number of checks.
+#[derive(Default)]
+struct Interrupting(Mutex<Option<(Session, usize)>>);
+
+impl Interrupting {
+    /// Returns whether the update is still to come.
+    async fn count(&self) -> bool {
+        let waiting = self.0.lock().unwrap().take();
+        match waiting {
+            Some((files, 0)) => Box::pin(update(&files)).await,
+            Some((files, left)) => *self.0.lock().unwrap() = Some((files, left - 1)),
+            None => {}
+        }
+        self.0.lock().unwrap().is_some()
+    }
+}
+
+#[async_trait]
+impl Authorizer for Interrupting {
+    async fn authorize(&self, _: &Context, _: Action, _: Target<'_>) -> Result<()> {
+        self.count().await;
+        Ok(())
+    }
+
+    async fn visible(&self, _: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {
+        self.count().await;
+        Ok(vec![true; targets.len()])
+    }
+
+    async fn sees_all_below(&self, _: &Context, _: Target<'_>) -> bool {
+        !self.count().await
+    }
+}
+
+async fn paths_below(files: &Session, cursor: Option<&str>) -> Vec<String> {
+    let options = ListOptions {
+        recursive: true,
+        details: true,
+        cursor: cursor.map(str::to_owned),
+        ..ListOptions::default()
+    };
+    let page = files.list("/f/new", options).await.unwrap();
+    page.entries.into_iter().map(|it| it.path).collect()
+}
+
+#[tokio::test]
+async fn a_read_misses_nothing_while_an_update_renumbers_what_it_reads() {
+    for read in ["list", "resume", "tags", "grep"] {
+        for checks in 0..7 {
+            let rules = Arc::new(Interrupting::default());
+            let zone = Zone::open(memory_stores(), rules.clone(), ZoneConfig::default());
+            let zone = zone.await.unwrap();
+            let files = zone.session(Context::system());
+            let work = [
+                Write("new/d/a", "needle"),
+                Write("new/d/b", "needle"),
+                Tag("new/d/a", "mine"),
+            ];
+            diverged(&files, &work, &[]).await;
+            assert!(merge(&files, MergeStrategy::Report).await.applied);
+            let all = ["/f/new/d", "/f/new/d/a", "/f/new/d/b"];
+            *rules.0.lock().unwrap() = Some((files.clone(), checks));
+            let (found, expected) = match read {
+                "list" => (paths_below(&files, None).await, &all[..]),
+                "resume" => (paths_below(&files, Some("n:d/a")).await, &all[2..]),
+                "tags" => (files.tags(all[1], At::Latest).await.unwrap(), &["mine"][..]),
+                _ => {
+                    let query = GrepQuery {
+                        path: "/f/new".to_owned(),
+                        pattern: "needle".to_owned(),
+                        ..GrepQuery::default()
+                    };
+                    let found: Vec<_> = files.grep(query).try_collect().await.unwrap();
+                    (
+                        found.iter().map(|it| it.path.to_string()).collect(),
+                        &all[1..],
+                    )
+                }
+            };
+            assert_eq!(found, expected, "{read} after {checks} checks");
+            *rules.0.lock().unwrap() = None;
         }
     }
 }
