@@ -397,6 +397,10 @@ impl CommitCallbacks for ZoneCallbacks {
         Some(Box::new(self.0.begin_removal(ino)?))
     }
 
+    fn open_inodes(&self) -> Vec<u64> {
+        self.0.numbers()
+    }
+
     fn opened_by(&self, ino: u64) -> Option<(String, Vec<u64>)> {
         self.0.get(ino).map(|file| file.place())
     }

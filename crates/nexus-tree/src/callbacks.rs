@@ -35,6 +35,11 @@ pub trait CommitCallbacks: Send + Sync {
     /// already open.
     fn begin_removal(&self, ino: u64) -> Option<Removal>;
 
+    /// Returns the inodes that are open.
+    fn open_inodes(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// Returns the path by which an open inode was opened, and the inodes on that path.
     fn opened_by(&self, ino: u64) -> Option<(String, Vec<u64>)>;
 

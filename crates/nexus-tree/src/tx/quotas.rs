@@ -76,14 +76,17 @@ impl Tx<'_> {
         let erased = self.erased.loads.values();
         let mut stored = erased.fold(Load::default(), |sum, load| sum - *load);
         let (mut shown, mut fetched) = (Load::default(), Load::default());
-        for slot in self.inodes.values().filter(|slot| slot.is_changed()) {
+        for (ino, slot) in self.inodes.iter().filter(|(_, slot)| slot.is_changed()) {
             let before = When::Before.of(slot);
             let change = Load::of(slot.now.as_ref()) - Load::of(before);
             // Content in an attached store is imported before it is removed or replaced.
             if before.is_some_and(|record| record.place == place::EXTERNAL) {
                 fetched += change;
             }
-            shown += change;
+            // An update writes the first row of an inherited file that it removes while it is open.
+            if before.is_some() || !self.orphans.contains(ino) {
+                shown += change;
+            }
             stored += change + Load::of(slot.shown());
         }
         // In a fork a removal writes rows, but it must succeed even if the quota is full.

@@ -47,6 +47,10 @@ impl OpenInodes {
         self.inodes.lock().open.contains_key(&ino)
     }
 
+    pub(crate) fn numbers(&self) -> Vec<u64> {
+        self.inodes.lock().open.keys().copied().collect()
+    }
+
     /// Returns whether an inode is open for writing, or has writes that are not flushed yet.
     pub(crate) fn is_being_written(&self, ino: u64) -> bool {
         let file = self.get(ino);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::TryStreamExt;
 use nexus_api::{RetentionLimits, UpdateFork, ask};
-use nexus_fs::{GrepQuery, ListOptions, NewSnapshot, Zone, ZoneConfig};
+use nexus_fs::{GrepQuery, ListOptions, NewSnapshot, OpenMode, Zone, ZoneConfig};
 use nexus_kernel::{Result, Timestamp};
 use nexus_service_api::{Action, Authorizer, Target};
 
@@ -150,5 +150,39 @@ async fn a_read_misses_nothing_while_an_update_renumbers_what_it_reads() {
             assert_eq!(found, expected, "{read} after {checks} checks");
             *rules.0.lock().unwrap() = None;
         }
+    }
+}
+
+#[tokio::test]
+async fn an_open_file_outlives_the_update_that_takes_its_name() {
+    let content = "old".repeat(100_000);
+    for ours in [Remove("d/big"), Rename("a", "d/big"), Remove("d")] {
+        let (_zone, files) = fresh().await;
+        put(&files, "/t/d/big", &content).await;
+        diverged(&files, &[], &[]).await;
+        let ino = files.stat("/f/d/big", At::Latest).await.unwrap().ino;
+        let file = files.open_handle(ino, OpenMode::ReadWrite).await.unwrap();
+        ours.perform(&files, "/t").await;
+        follow(&files).await;
+        assert_eq!(file.stat().await.unwrap().links, 0, "{ours:?}");
+        follow(&files).await;
+        collect(&files).await;
+        files.gc(false).await.unwrap();
+        assert_eq!(file.read(3, 3).await.unwrap(), "old", "{ours:?}");
+        file.write(0, Bytes::from("new")).await.unwrap();
+        file.fsync().await.unwrap();
+        follow(&files).await;
+        assert_eq!(file.read(0, 6).await.unwrap(), "newold", "{ours:?}");
+        let origin = below(&files, "/t").await;
+        assert_eq!(below(&files, "/f").await, origin, "{ours:?}");
+        file.close().await.unwrap();
+        assert_eq!(files.getattr(ino).await.unwrap_err().kind(), Kind::NotFound);
+        assert!(
+            merge(&files, MergeStrategy::Report)
+                .await
+                .conflicts
+                .is_empty()
+        );
+        assert_eq!(below(&files, "/t").await, origin, "{ours:?}");
     }
 }

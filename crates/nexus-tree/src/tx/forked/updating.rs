@@ -8,7 +8,7 @@ use nexus_kernel::{Op, Result, Revision, Value};
 
 use crate::forks::epochs::SpanRecord;
 use crate::forks::rows::{Overrides, OwnRows, Place, state_in};
-use crate::forks::{Part, UpdateRecord, WHITEOUT};
+use crate::forks::{Part, UpdateRecord, WHITEOUT, part_of};
 use crate::keys;
 use crate::records::{self, Ended, InodeRecord, unreadable};
 use crate::tree::format_with_updates;
@@ -36,6 +36,7 @@ impl Tx<'_> {
         rows: OwnRows,
         mut wanted: Overrides,
     ) -> Result<()> {
+        Box::pin(self.keep_open_files(part, origin, &mut wanted)).await?;
         let mut fates = Vec::new();
         let inos = rows.inodes.keys().chain(wanted.inodes.keys()).copied();
         for ino in inos.collect::<BTreeSet<_>>() {
@@ -84,6 +85,37 @@ impl Tx<'_> {
         // Every transaction that has read the fork must start again.
         self.moves_directory();
         self.forked.updated = Some(Arc::clone(part));
+        Ok(())
+    }
+
+    /// Keeps each open file that loses its last name until it is closed, as an unlink does.
+    async fn keep_open_files(
+        &mut self,
+        part: &Part,
+        origin: View<'_>,
+        wanted: &mut Overrides,
+    ) -> Result<()> {
+        let (now, root) = (self.view, part.root());
+        let mut open = self.tree().hooks.open_inodes();
+        open.retain(|ino| part.is_with(part_of(*ino)));
+        for ino in open {
+            let stays = match wanted.inodes.get(&ino) {
+                Some(state) => state.is_some(),
+                None => origin.path_within(ino, root).await?.is_some(),
+            };
+            if stays || now.path_within(ino, root).await?.is_none() {
+                continue;
+            }
+            let Some(file) = now.inode(ino).await?.filter(|it| !it.record.is_dir()) else {
+                continue;
+            };
+            let mut record = file.record.clone();
+            (record.links, record.changed) = (0, self.now.0);
+            let values = now.metadata_of(ino).await?;
+            wanted.inodes.insert(ino, Some((record, Vec::new())));
+            wanted.metadata.insert(ino, values);
+            self.leave_orphan(ino).await?;
+        }
         Ok(())
     }
 
