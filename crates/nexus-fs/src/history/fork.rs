@@ -14,6 +14,7 @@ mod mounts;
 mod past;
 mod proposals;
 mod release;
+mod rollback;
 mod runs;
 
 pub use merge::{

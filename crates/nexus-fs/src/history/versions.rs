@@ -163,10 +163,16 @@ impl Session {
                 ..WriteOptions::default()
             };
             let content = Stored::of_the_past(&state.record)?;
+            let warning = self.rollback_warning(now.ino.0, &state.record, state.since);
+            let warning = Box::pin(warning).await?;
             match self.write_stored(path, content, options, extra).await {
                 Err(error)
                     if error.kind() == Kind::Conflict && error.fact("current_etag").is_some() => {}
-                result => return result,
+                result => {
+                    let mut changed = result?;
+                    changed.warnings.extend(warning);
+                    return Ok(changed);
+                }
             }
         }
         Err(busy(path))

@@ -186,3 +186,30 @@ async fn an_open_file_outlives_the_update_that_takes_its_name() {
         assert_eq!(below(&files, "/t").await, origin, "{ours:?}");
     }
 }
+
+#[tokio::test]
+async fn a_rollback_warns_if_it_drops_what_an_update_has_brought() {
+    let edit = Write("a", "1\n2\norigin\n");
+    let own = Write("a", "fork\n2\n3\n");
+    let cases: [(&[Do], Do, u64, usize); 5] = [
+        (&[], edit, 1, 1),
+        (&[own], edit, 1, 1),
+        (&[own], edit, 2, 1),
+        (&[own], Write("d/x", "origin"), 1, 0),
+        (&[own], Mode("a", 0o600), 1, 0),
+    ];
+    for (theirs, ours, version, warnings) in cases {
+        let (_zone, files) = fresh().await;
+        diverged(&files, theirs, &[ours]).await;
+        update(&files).await;
+        let updated = files.stat("/f/a", At::Latest).await.unwrap().version;
+        let back = files.rollback("/f/a", version, Durability::Sync).await;
+        assert_eq!(
+            back.unwrap().warnings.len(),
+            warnings,
+            "{theirs:?} {ours:?}"
+        );
+        let again = files.rollback("/f/a", updated, Durability::Sync).await;
+        assert!(again.unwrap().warnings.is_empty(), "{theirs:?} {ours:?}");
+    }
+}
