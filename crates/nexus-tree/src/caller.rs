@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt;
+use nexus_api::run_forks::{subfork_of, subfork_path};
 use nexus_kernel::{ByteStream, Error, Kind, Result, Revision};
 use nexus_service_api::{Action, Context, HIDDEN, Target};
 
@@ -146,6 +147,9 @@ impl Caller {
         let who = &self.context.principal;
         let is_subzone = who.placement().is_subzone();
         let directory = path::split(&link.path).map_or("/", |it| it.0);
+        // A subfork stands for the root of its zone.
+        let top = subfork_of(directory).map(subfork_path).unwrap_or_default();
+        let directory = directory.strip_prefix(&top).unwrap_or(directory);
         if who.guest().is_none()
             || !(is_subzone && link.target.starts_with('/')
                 || path::leaves_root(directory, &link.target))

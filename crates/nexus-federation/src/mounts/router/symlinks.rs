@@ -1,7 +1,7 @@
 //! Follows the symbolic links that lead out of a subzone. The subzone refuses the request, and the top
 //! zone of the tree repeats it with the path of the link's target.
 
-use nexus_api::{At, StatPath, ask};
+use nexus_api::{At, StatPath, ask, proposal_paths};
 use nexus_dispatch::requests::{BeginUpload, Body, ContinueUpload, WriteFile};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller};
 use nexus_fs::{LEADS_TO, LINKS_MAX, follow_link, leaves_root, link_loop};
@@ -24,6 +24,22 @@ fn continuation(who: &Context, error: &Error) -> Option<String> {
     follow_link(directory, target, "")
         .ok()
         .filter(|_| may_follow)
+}
+
+/// Refuses to follow a link of the shared tree for a proposing key that reads a revision. That tree was
+/// chosen by the revisions of the link's zone, although the proposal may have the target at that revision.
+fn check_not_ambiguous(who: &Context, error: &Error, at: &At) -> Result<()> {
+    use nexus_fs::At::{Operation, Revision};
+    let link = error.fact("path").unwrap_or_default();
+    let is_revision = matches!(nexus_fs::At::try_from(at), Ok(Revision(_) | Operation(_)));
+    if !is_revision || who.principal.proposal().is_none() || proposal_paths::contains(link) {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "a revision belongs to one zone, and this symbolic link may lead to another; use the path of \
+         its target, or a time",
+    )
+    .with("path", link))
 }
 
 #[compile_once]
@@ -59,6 +75,7 @@ impl Router {
         }
         match (self.deliver(caller, request).await, again) {
             (Err(error), Some(mut again)) if continuation(who, &error).is_some() => {
+                check_not_ambiguous(who, &error, &again.parts().at)?;
                 self.follow_links(who, &mut again).await?;
                 self.deliver(caller, again).await
             }
