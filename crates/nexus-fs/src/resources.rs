@@ -14,6 +14,8 @@ use crate::{Session, Zone};
 
 /// Work on a text of more bytes would hold up the threads that serve requests.
 pub(crate) const LARGE_TEXT_BYTES: u64 = 1 << 20;
+/// Handing a text of at most this many bytes to another thread takes longer than the usual work on it.
+pub(crate) const SMALL_TEXT_BYTES: usize = 64 << 10;
 
 fn tenant(zone: &Arc<Shared>, who: &Principal) -> Tenant {
     Tenant::new(

@@ -19,11 +19,13 @@ const AS_THEY_ARE: &str = "The files are compared as they are.";
 pub fn document_format(name: &str, content: &[u8]) -> Option<Format> {
     let is_document = |format| matches!(format, Format::Pdf | Format::Office | Format::Notebook);
     let named = Format::by_name(name);
-    let format = Format::of(named, content).filter(|it| is_document(*it))?;
     // A script must not hide its lines by starting as a document does.
     let is_unnamed =
         || named == Format::Plain && content[..content.len().min(HEAD_BYTES)].contains(&0);
-    (!content.is_empty() && (is_document(named) || is_unnamed())).then_some(format)
+    if content.is_empty() || !(is_document(named) || is_unnamed()) {
+        return None;
+    }
+    Format::of(named, content).filter(|it| is_document(*it))
 }
 
 /// Returns the text that a diff shows for a content that is not a document, or `None` if it is binary.

@@ -3,12 +3,13 @@
 //! The running time is proportional to the length times the number of differences, so callers must
 //! bound their input.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
+use std::fmt::Write;
 use std::ops::Range;
 
 use diffy::{DiffOptions, HunkRange};
 
-use crate::lines::steps_to_compare;
+use crate::lines::{numbered, steps_to_compare};
 
 /// For inputs with at least this many tokens, tokens that occur on only one side are removed before
 /// the comparison, as in git. This makes unrelated texts cheap to compare. Shorter inputs are not
@@ -50,22 +51,7 @@ pub fn diff_lines(old: &str, new: &str) -> Vec<Replacement> {
 /// not be minimal.
 #[must_use]
 pub fn diff_tokens(old: &[&str], new: &[&str]) -> Vec<Replacement> {
-    // diffy compares only lines, so each token becomes a line that holds its number.
-    let mut lines: HashMap<&str, String> = HashMap::new();
-    let [(old_text, old_at), (new_text, new_at)] = [(old, new), (new, old)].map(|(own, other)| {
-        let other = (old.len() + new.len() >= FILTER_FROM).then(|| HashSet::<_>::from_iter(other));
-        let (mut text, mut positions) = (String::new(), Vec::new());
-        for (position, token) in own.iter().enumerate() {
-            if other.as_ref().is_none_or(|other| other.contains(token)) {
-                let number = lines.len();
-                text += lines.entry(token).or_insert_with(|| format!("{number}\n"));
-                positions.push(position);
-            }
-        }
-        (text, positions)
-    });
-    let equal = equal_lines(&old_text, &new_text).into_iter();
-    let equal = equal.map(|(old, new)| (old_at[old], new_at[new]));
+    let equal = equal_tokens(old, new).into_iter();
     let (mut gaps, mut next) = (Vec::new(), (0, 0));
     for (old, new) in equal.chain([(old.len(), new.len())]) {
         if (old, new) != next {
@@ -75,6 +61,44 @@ pub fn diff_tokens(old: &[&str], new: &[&str]) -> Vec<Replacement> {
         next = (old + 1, new + 1);
     }
     gaps
+}
+
+/// Returns the old and new positions of the unchanged tokens.
+fn equal_tokens<'t>(old: &[&'t str], new: &[&'t str]) -> Vec<(usize, usize)> {
+    let mut numbers = HashMap::with_capacity(old.len());
+    let old = numbered(old.iter().copied(), &mut numbers);
+    let new = numbered(new.iter().copied(), &mut numbers);
+    let mut old_at = shared(&old, &new, numbers.len());
+    let mut new_at = shared(&new, &old, numbers.len());
+    // If the shared tokens are the same sequence on both sides, the only minimal diff keeps them all.
+    let in_old = old_at.iter().map(|at| old[*at]);
+    if in_old.eq(new_at.iter().map(|at| new[*at])) {
+        return old_at.into_iter().zip(new_at).collect();
+    }
+    if old.len() + new.len() < FILTER_FROM {
+        old_at = Vec::from_iter(0..old.len());
+        new_at = Vec::from_iter(0..new.len());
+    }
+    let equal = equal_lines(&as_lines(&old, &old_at), &as_lines(&new, &new_at)).into_iter();
+    equal.map(|(old, new)| (old_at[old], new_at[new])).collect()
+}
+
+/// Returns the positions of the numbers in `own` that `other` has too. All are less than `count`.
+fn shared(own: &[usize], other: &[usize], count: usize) -> Vec<usize> {
+    let mut is_in_other = vec![false; count];
+    for number in other {
+        is_in_other[*number] = true;
+    }
+    (0..own.len()).filter(|at| is_in_other[own[*at]]).collect()
+}
+
+/// diffy compares only lines, so the number at each position becomes a line.
+fn as_lines(numbers: &[usize], positions: &[usize]) -> String {
+    let mut text = String::new();
+    for at in positions {
+        _ = writeln!(text, "{}", numbers[*at]);
+    }
+    text
 }
 
 /// Returns the old and new positions of the unchanged lines.

@@ -131,7 +131,7 @@ pub fn merge_with_markers(
 #[must_use]
 pub fn steps_to_compare(old: &str, new: &str, steps_max: u64) -> Option<u64> {
     let mut numbers = HashMap::new();
-    let [old, new] = [old, new].map(|text| numbered(text, &mut numbers));
+    let [old, new] = [old, new].map(|text| numbered(text.split_inclusive('\n'), &mut numbers));
     let lines = old.len() + new.len();
     let steps_max = usize::try_from(steps_max).unwrap_or(usize::MAX);
     let differ_max = lines.min(steps_max / lines.max(1));
@@ -162,8 +162,10 @@ pub fn steps_to_compare(old: &str, new: &str, steps_max: u64) -> Option<u64> {
 }
 
 /// Maps each line to a number, so that equal lines have equal numbers.
-fn numbered<'t>(text: &'t str, numbers: &mut HashMap<&'t str, usize>) -> Vec<usize> {
-    let lines = text.split_inclusive('\n');
+pub(crate) fn numbered<'t>(
+    lines: impl Iterator<Item = &'t str>,
+    numbers: &mut HashMap<&'t str, usize>,
+) -> Vec<usize> {
     lines
         .map(|line| {
             let next = numbers.len();

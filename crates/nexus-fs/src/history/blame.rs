@@ -18,7 +18,6 @@ use nexus_text::TEXT_BYTES_MAX;
 
 use crate::cache::CachedInode;
 use crate::caller::ReadKind;
-use crate::compute::compute;
 use crate::history::identity::{Identity, before};
 use crate::history::lineage::{DerivedRecord, SourceKind};
 use crate::history::versions::{Found, Walk};
@@ -38,6 +37,8 @@ pub(super) use updates::origin_author;
 
 const SAVES: u32 = 10_000;
 const SAVES_MAX: u32 = 100_000;
+/// Small texts are compared without any wait, so other work gets a turn after this many saves.
+const SAVES_PER_TURN: u32 = 16;
 const LINES_MAX: usize = 100_000;
 const TIME_MAX: Duration = Duration::from_secs(20);
 
@@ -118,14 +119,6 @@ fn is_in_proposal(path: Option<&str>) -> bool {
     path.is_some_and(proposal_paths::contains)
 }
 
-async fn pass(mut lines: Lines, earlier: String) -> Result<[Lines; 2]> {
-    compute(move || {
-        let passed = lines.pass_to(earlier);
-        [lines, passed]
-    })
-    .await
-}
-
 impl Search<'_> {
     /// Finds the origins of the open lines of a state. `merge` brought them into the blamed file.
     #[compile_once]
@@ -150,7 +143,7 @@ impl Search<'_> {
             };
             let (own, rest, cut) = match earlier {
                 Ok(text) => {
-                    let [own, rest] = pass(lines, text).await?;
+                    let [own, rest] = lines.pass(text).await?;
                     (own, Some(rest), None)
                 }
                 Err(cut) => (lines, None, cut),
@@ -207,17 +200,20 @@ impl Search<'_> {
             origin.cut.get_or_insert_with(|| Cut::Update.into());
             sources.extend(brought);
         }
-        match none_if(Kind::NotFound, self.view.as_of(at).inode(save.ino).await)? {
-            Some(None) if record.arrival(save.ino).is_some() => origin.cut = Some(Cut::Zone.into()),
-            // A file that was renamed over another has a history of its own, unless it was temporary.
-            Some(Some(was))
-                if older.is_some_and(|it| {
-                    it.ino != save.ino && it.state.record.etag != was.record.etag
-                }) && !identity.is_prepared(save.ino, save.begun).await? =>
-            {
-                sources.push((save.ino, at));
+        let has_arrived = record.arrival(save.ino).is_some();
+        let replaced = older.filter(|it| it.ino != save.ino);
+        if has_arrived || replaced.is_some() {
+            match none_if(Kind::NotFound, self.view.as_of(at).inode(save.ino).await)? {
+                Some(None) if has_arrived => origin.cut = Some(Cut::Zone.into()),
+                // A file that was renamed over another has a history of its own, unless it was temporary.
+                Some(Some(was))
+                    if replaced.is_some_and(|it| it.state.record.etag != was.record.etag)
+                        && !identity.is_prepared(save.ino, save.begun).await? =>
+                {
+                    sources.push((save.ino, at));
+                }
+                _ => {}
             }
-            _ => {}
         }
         let mut taken = origin.clone();
         taken.merge = taken.merge.or(merge.clone());
@@ -227,7 +223,7 @@ impl Search<'_> {
             taken.cut = Some(text.as_ref().err().copied().unwrap_or(unfollowed).into());
             self.assign(&lines.open(), taken.clone());
             let Ok(text) = text else { return Ok(()) };
-            let [own, passed] = pass(lines, text).await?;
+            let [own, passed] = lines.pass(text).await?;
             lines = own;
             if passed.has_open() {
                 self.trails.push(Trail {
@@ -314,6 +310,9 @@ impl Search<'_> {
             return Ok(Err(Cut::Limit));
         }
         self.saves_left -= 1;
+        if self.saves_left.is_multiple_of(SAVES_PER_TURN) {
+            tokio::task::yield_now().await;
+        }
         match self.text(record).await {
             Ok(text) => Ok(Ok(text)),
             Err(error) => match error.kind() {

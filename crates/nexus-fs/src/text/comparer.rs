@@ -12,7 +12,7 @@ use nexus_text::parser::{Parsed, split_comparable};
 use nexus_text::{Comparable, Format, document_format, plain_text};
 
 use crate::compute::compute;
-use crate::resources::load_to_compare;
+use crate::resources::{SMALL_TEXT_BYTES, load_to_compare};
 use crate::text::edit::LineDiff;
 use crate::{DIFF_BYTES_MAX, Session, Zone};
 
@@ -166,6 +166,7 @@ impl Comparer {
         match self.parsed(path, &content).await {
             Some(Ok(answer)) => Ok(Some(split_comparable(answer).0)),
             Some(Err(why)) => Err(Error::invalid(why).with("path", path)),
+            None if content.len() <= SMALL_TEXT_BYTES => Ok(plain_text(&content)),
             None => compute(move || plain_text(&content)).await,
         }
     }

@@ -1,10 +1,12 @@
 //! Tests that the store work that an operation causes stays bounded as the amount of data grows.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use nexus_api::{Blame, ask};
 use nexus_driver_memory::MemoryMetastore;
 use nexus_fs::{
     At, BatchStep, ForkOptions, KEYS_MAX, ListOptions, LogQuery, MoveOptions, RemoveOptions,
@@ -451,4 +453,27 @@ async fn versions_of_a_file_saved_by_rename_are_read_as_far_as_they_are_told() {
         assert!(rows <= 2 * saves, "{rows} rows for {saves} saves");
     }
     assert_eq!(told[0], told[1]);
+}
+
+/// The blame of a small text reads a few rows for each save, and hands no work to other threads.
+#[tokio::test]
+async fn blame_reads_little_and_rarely_waits() {
+    const SAVES: usize = 200;
+    let (store, _zone, files) = counting().await;
+    let mut content = String::new();
+    for save in 0..SAVES {
+        content += &format!("line {save}\n");
+        put(&files, "/f", &content).await;
+    }
+    store.take_calls();
+    let path = "/f".to_owned();
+    let (mut blame, mut polls) = (Box::pin(files.blame(ask!(Blame { path }))), 0);
+    let counted = poll_fn(|context| {
+        polls += 1;
+        blame.as_mut().poll(context)
+    });
+    assert_eq!(counted.await.unwrap().origins.len(), SAVES);
+    assert!(polls < SAVES / 2, "{polls} polls");
+    let calls = store.take_calls();
+    assert!(calls < 10 * SAVES, "{calls} calls");
 }

@@ -1,8 +1,14 @@
 //! Passes the lines whose origin is not known yet from one version of a text to an earlier one.
 
+use nexus_kernel::Result;
 use nexus_text::{Replacement, diff_tokens, equal_pairs};
 
+use crate::compute::compute;
 use crate::history::line_tags::carry;
+use crate::resources::SMALL_TEXT_BYTES;
+
+/// Small texts are compared without a change of threads, unless they have more lines than this.
+const SMALL_TEXT_LINES: usize = 2_000;
 
 /// A line that is still open: its index in some version, and in the blamed text.
 pub(super) type Open = (usize, usize);
@@ -10,19 +16,25 @@ pub(super) type Open = (usize, usize);
 /// A version of the text.
 pub(super) struct Lines {
     text: String,
+    /// The offset of the end of each line.
+    ends: Vec<usize>,
     /// For each open line, its index in the blamed text.
     tags: Vec<Option<usize>>,
 }
 
 impl Lines {
     pub(super) fn new(text: String, open: &[Open]) -> Self {
-        let mut tags = vec![None; text.split_inclusive('\n').count()];
+        let mut ends = Vec::from_iter(memchr::memchr_iter(b'\n', text.as_bytes()).map(|at| at + 1));
+        if !text.is_empty() && !text.ends_with('\n') {
+            ends.push(text.len());
+        }
+        let mut tags = vec![None; ends.len()];
         for (line, blamed) in open {
             if let Some(tag) = tags.get_mut(*line) {
                 *tag = Some(*blamed);
             }
         }
-        Self { text, tags }
+        Self { text, ends, tags }
     }
 
     pub(super) fn has_open(&self) -> bool {
@@ -35,25 +47,44 @@ impl Lines {
             .collect()
     }
 
-    /// Hands over the open lines that `earlier` has too. The others stay here.
-    pub(super) fn pass_to(&mut self, earlier: String) -> Self {
-        let changes = changed_lines(&self.text, &earlier);
-        let tags = carry(&self.tags, &changes, None);
+    /// Hands over the open lines that `earlier` has too. Returns this version with the other lines, and
+    /// then the earlier one.
+    pub(super) async fn pass(self, earlier: String) -> Result<[Self; 2]> {
+        let in_place = is_small(&self.text) && is_small(&earlier);
+        let work = move || self.pass_to(Self::new(earlier, &[]));
+        match in_place {
+            true => Ok(work()),
+            false => compute(work).await,
+        }
+    }
+
+    fn pass_to(mut self, mut earlier: Self) -> [Self; 2] {
+        let changes = changed_lines(&self.lines(), &earlier.lines());
+        earlier.tags = carry(&self.tags, &changes, None);
         for (line, _) in equal_pairs(&changes, self.tags.len()) {
             self.tags[line] = None;
         }
-        Self {
-            text: earlier,
-            tags,
-        }
+        [self, earlier]
+    }
+
+    fn lines(&self) -> Vec<&str> {
+        let starts = std::iter::once(&0).chain(&self.ends);
+        let bounds = starts.zip(&self.ends);
+        bounds
+            .map(|(start, end)| &self.text[*start..*end])
+            .collect()
     }
 }
 
+fn is_small(text: &str) -> bool {
+    text.len() <= SMALL_TEXT_BYTES
+        && memchr::memchr_iter(b'\n', text.as_bytes()).count() <= SMALL_TEXT_LINES
+}
+
 /// Most saves change a small part of a text, so only that part is compared.
-fn changed_lines(old: &str, new: &str) -> Vec<Replacement> {
-    let [old, new] = [old, new].map(|text| Vec::from_iter(text.split_inclusive('\n')));
+fn changed_lines(old: &[&str], new: &[&str]) -> Vec<Replacement> {
     let same = |(one, other): &(&&str, &&str)| one == other;
-    let start = old.iter().zip(&new).take_while(same).count();
+    let start = old.iter().zip(new).take_while(same).count();
     let (old, new) = (&old[start..], &new[start..]);
     let ends = old.iter().rev().zip(new.iter().rev());
     let end = ends.take_while(same).count();
