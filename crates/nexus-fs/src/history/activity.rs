@@ -63,17 +63,20 @@ impl Session {
             Some(name) => accepted::first_merge(self, reader, name).await?,
             None => None,
         };
+        let place = match query.path_prefix.as_deref() {
+            None | Some("/") => "",
+            Some(_) => " at or below this path",
+        };
         Err(Error::not_found(match accepted {
             Some(revision) => format!(
                 "this session worked in a proposal, and accepted work is logged as a merge, first in \
                  revision {revision}; `nexus log --actor` with the agent's name lists the merges, and \
                  `nexus undo --session NAME --dry-run` shows the session's part in reverse"
             ),
-            None => {
-                "this session changed no file that you can see; `nexus log` lists the operations, \
-                and an accepted proposal as a merge of its agent's work"
-                    .to_owned()
-            }
+            None => format!(
+                "this session changed no file that you can see{place}; `nexus log` lists the \
+                 operations, and an accepted proposal as a merge of its agent's work"
+            ),
         }))
     }
 

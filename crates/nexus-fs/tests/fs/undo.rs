@@ -12,6 +12,7 @@ mod kinds;
 mod large;
 mod meanwhile;
 mod oracle;
+mod prefixes;
 mod random;
 mod redo;
 mod restores;

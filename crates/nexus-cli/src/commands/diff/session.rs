@@ -1,12 +1,11 @@
 //! Prints the changes of one session for `nexus diff --session`.
 
-use nexus_api::path::{is_within, parent};
 use nexus_api::{
     ChangedFile, ChangedFileKind, DiffSession, ReviewSession, SessionDiff, SessionReview, ask,
 };
-use nexus_client::{At, Client, DiffMode, Error, FileKind, Kind, Result, VersionAt};
+use nexus_client::{Client, DiffMode, Error, FileKind, Kind, Result};
 
-use super::{Diff, Side, is_tree, stat_line};
+use super::{Diff, stat_line};
 use crate::app::App;
 use crate::format::printable;
 use crate::json;
@@ -19,17 +18,11 @@ pub(super) async fn show(ask: &Diff, app: &mut App, client: &Client, name: &str)
             "--session selects the changes, so the path cannot name a point",
         ));
     }
-    let path = ask.path.as_str();
-    let now = Side {
-        path: path.to_owned(),
-        at: VersionAt::At(At::latest()),
-    };
-    // Editors save a file through others in its directory.
-    let top = match is_tree(client, &now).await? {
-        true => path,
-        false => parent(path),
-    };
-    let review = review_below(client, name, path, top).await?;
+    let request = ask!(ReviewSession {
+        session: Some(name.to_owned()),
+        path_prefix: Some(ask.path.as_str().to_owned()),
+    });
+    let review: SessionReview = client.call(request).await?;
     for file in &review.files {
         let own = match ask.name_status || file.file_kind != FileKind::File {
             true => SessionDiff::default(),
@@ -46,42 +39,6 @@ pub(super) async fn show(ask: &Diff, app: &mut App, client: &Client, name: &str)
         note("the session's earliest changes are left out, because of its size or of retention");
     }
     Ok(!review.files.is_empty())
-}
-
-/// Lists the session's files at or below `path`. They may have had any other path before, so the review
-/// starts at the root. It narrows down towards `top` if that finds nothing, as in a mounted zone, or too much.
-async fn review_below(client: &Client, name: &str, path: &str, top: &str) -> Result<SessionReview> {
-    let review = |directory: &str| {
-        let request = ask!(ReviewSession {
-            session: Some(name.to_owned()),
-            path_prefix: Some(directory.to_owned()),
-        });
-        async move {
-            let mut review: SessionReview = client.call(request).await?;
-            review.files.retain(|file| {
-                let mut paths = file.old_path.iter().chain([&file.path]);
-                paths.any(|it| is_within(it, path))
-            });
-            Ok::<_, Error>(review)
-        }
-    };
-    let mut is_truncated = false;
-    for (end, _) in top.trim_end_matches('/').match_indices('/') {
-        match review(&top[..end.max(1)]).await {
-            Ok(found) if found.summary.truncated => is_truncated = true,
-            Ok(mut found) if !found.files.is_empty() => {
-                found.summary.truncated = is_truncated;
-                return Ok(found);
-            }
-            Err(error) if !matches!(error.kind(), Kind::NotFound | Kind::PermissionDenied) => {
-                return Err(error);
-            }
-            _ => {}
-        }
-    }
-    let mut found = review(top).await?;
-    found.summary.truncated |= is_truncated;
-    Ok(found)
 }
 
 async fn own_diff(

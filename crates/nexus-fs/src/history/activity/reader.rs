@@ -4,7 +4,7 @@ use nexus_kernel::{Result, Revision, Scan};
 
 use super::{moved_from, previous};
 use crate::history::handover::Handovers;
-use crate::history::log::{Head, Heads, Record, Whole};
+use crate::history::log::{Change, ChangeKind, Head, Heads, Record, Whole};
 use crate::session::Session;
 use crate::types::At;
 use crate::{keys, path};
@@ -20,6 +20,15 @@ pub(super) struct Work {
     pub records: Vec<Record>,
     /// Whether earlier records may be missing.
     pub truncated: bool,
+    /// If set, the records are those of the whole zone, and only their effect at or below this path is wanted.
+    pub narrow_to: Option<String>,
+}
+
+/// A session, or an actor's work without a session.
+#[derive(Clone, Copy)]
+enum Author<'a> {
+    Session(&'a str),
+    Actor(&'a str),
 }
 
 #[derive(Clone)]
@@ -33,6 +42,8 @@ pub(super) struct Reader<'s> {
     handovers: Handovers<'s>,
     looked: usize,
     bytes: usize,
+    /// Whether a change to the files below the prefix may have been made under another path.
+    is_crossed: bool,
 }
 
 impl<'s> Reader<'s> {
@@ -48,6 +59,7 @@ impl<'s> Reader<'s> {
             handovers: Handovers::of(files.view(At::Latest).await?).await?,
             looked: 0,
             bytes: 0,
+            is_crossed: false,
         })
     }
 
@@ -85,10 +97,8 @@ impl<'s> Reader<'s> {
         let Some(mut record) = seen else {
             return Ok(None);
         };
-        let is_below = |one: &str| path::is_within(one, self.prefix);
-        record
-            .changes
-            .retain(|change| is_below(&change.path) || moved_from(change).is_some_and(is_below));
+        self.is_crossed |= record.changes.iter().any(|it| crosses(it, self.prefix));
+        record.changes.retain(|it| touches(it, self.prefix));
         if record.changes.is_empty() {
             return Ok(None);
         }
@@ -98,8 +108,8 @@ impl<'s> Reader<'s> {
     }
 
     pub(super) async fn of_session(&mut self, name: &str) -> Result<Work> {
-        let heads = Heads::newest_first(Some(name.to_owned()), Revision::ZERO, self.revision);
-        let mut work = self.gather(heads, None).await?;
+        let span = [Revision::ZERO, self.revision];
+        let mut work = self.gather(Author::Session(name), span).await?;
         let floor = self.files.zone.oldest_readable();
         if floor > Revision::ZERO {
             // The session index keeps the last entry whose record retention has removed.
@@ -117,13 +127,41 @@ impl<'s> Reader<'s> {
         from: Revision,
         to: Revision,
     ) -> Result<Work> {
-        let heads = Heads::newest_first(None, previous(from), to.min(self.revision));
-        let mut work = self.gather(heads, Some(actor)).await?;
+        let span = [previous(from), to.min(self.revision)];
+        let mut work = self.gather(Author::Actor(actor), span).await?;
         work.truncated |= previous(from) < self.files.zone.oldest_readable();
         Ok(work)
     }
 
-    async fn gather(&mut self, mut heads: Heads, actor: Option<&str>) -> Result<Work> {
+    /// Reads the records after the first revision of `span`, and up to the second.
+    async fn gather(&mut self, author: Author<'_>, span: [Revision; 2]) -> Result<Work> {
+        let mut work = self.read(author, span).await?;
+        if work.truncated || !self.is_crossed {
+            return Ok(work);
+        }
+        let mut wide = Self {
+            prefix: "/",
+            looked: 0,
+            bytes: 0,
+            ..self.clone()
+        };
+        let mut whole = Box::pin(wide.read(author, span)).await?;
+        self.looked += wide.looked;
+        if whole.truncated {
+            work.truncated = true;
+            return Ok(work);
+        }
+        self.bytes = wide.bytes;
+        whole.narrow_to = Some(self.prefix.to_owned());
+        Ok(whole)
+    }
+
+    async fn read(&mut self, author: Author<'_>, span: [Revision; 2]) -> Result<Work> {
+        let (session, actor) = match author {
+            Author::Session(name) => (Some(name.to_owned()), None),
+            Author::Actor(actor) => (None, Some(actor)),
+        };
+        let mut heads = Heads::newest_first(session, span[0], span[1]);
         let mut work = Work::default();
         while let Some(head) = self.head(&mut heads).await? {
             if self.is_exhausted() {
@@ -136,5 +174,23 @@ impl<'s> Reader<'s> {
             }
         }
         Ok(work)
+    }
+}
+
+/// Returns whether a change names a path at or below `prefix`.
+pub(super) fn touches(change: &Change, prefix: &str) -> bool {
+    let is_below = |one: &str| path::is_within(one, prefix);
+    is_below(&change.path) || moved_from(change).is_some_and(is_below)
+}
+
+/// Returns whether a change moves an entry into or out of `prefix`, or moves or removes a directory
+/// above it.
+fn crosses(change: &Change, prefix: &str) -> bool {
+    let is_below = |one: &str| path::is_within(one, prefix);
+    let is_above = |one: &str| path::is_within(prefix, one) && !is_below(one);
+    let new = change.path.as_str();
+    match moved_from(change) {
+        Some(old) => is_below(old) != is_below(new) || is_above(old) || is_above(new),
+        None => change.kind == ChangeKind::DirDelete && is_above(new),
     }
 }

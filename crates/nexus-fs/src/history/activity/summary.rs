@@ -8,7 +8,8 @@ use nexus_api::{ChangedFile, ChangedFileKind, SessionReview, SessionSummary};
 use nexus_kernel::{Result, Revision};
 
 use super::effect::Effect;
-use super::reader::Work;
+use super::reader::{Work, touches};
+use crate::history::log::Record;
 use crate::path;
 use crate::session::Session;
 
@@ -20,15 +21,20 @@ pub(super) async fn review(
     work: &Work,
     finds_interleaved: bool,
 ) -> Result<Option<SessionReview>> {
-    let records = &work.records;
-    let (Some(first), Some(last)) = (records.last(), records.first()) else {
+    if work.records.is_empty() {
+        return Ok(None);
+    }
+    let effect = Box::pin(Effect::of(session, &work.records, finds_interleaved)).await?;
+    let truncated = work.truncated || effect.is_incomplete;
+    let (mut files, mut records) = (effect.into_files(), Vec::from_iter(&work.records));
+    if let Some(prefix) = &work.narrow_to {
+        narrow(prefix, &mut files, &mut records);
+    }
+    let (Some(first), Some(last)) = (records.last().copied(), records.first().copied()) else {
         return Ok(None);
     };
     let revisions: Vec<Revision> = records.iter().map(|record| record.revision).collect();
     let undone = session.marks(revisions.iter()).await?.len() as u64;
-    let effect = Box::pin(Effect::of(session, records, finds_interleaved)).await?;
-    let truncated = work.truncated || effect.is_incomplete;
-    let files = effect.into_files();
     let count =
         |kind: ChangedFileKind| files.iter().filter(|file| file.kind == kind).count() as u64;
     let written = files
@@ -64,6 +70,19 @@ pub(super) async fn review(
         truncated,
     };
     Ok(Some(SessionReview { summary, files }))
+}
+
+/// Keeps the files that were or are at or below `prefix`. Of the records elsewhere, it keeps the first
+/// and the last change of each of those files.
+fn narrow(prefix: &str, files: &mut Vec<ChangedFile>, records: &mut Vec<&Record>) {
+    files.retain(|file| {
+        let mut paths = file.old_path.iter().chain([&file.path]);
+        paths.any(|it| path::is_within(it, prefix))
+    });
+    let ends = BTreeSet::from_iter(files.iter().flat_map(|it| [it.before.next(), it.after]));
+    records.retain(|record| {
+        ends.contains(&record.revision) || record.changes.iter().any(|it| touches(it, prefix))
+    });
 }
 
 fn common_directory(files: &[ChangedFile]) -> &str {
