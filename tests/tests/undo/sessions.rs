@@ -29,6 +29,20 @@ fn a_path_selects_the_edits_from_before_a_rename_too() {
 }
 
 #[test]
+fn a_session_can_edit_a_file_before_and_after_a_split() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    ok(&cli, "write -p /p/f one\n");
+    ok(&cli, "--session a write /p/f one\ntwo\n");
+    ok(&cli, "zones split /p");
+    ok(&cli, "--session a write /p/f one\ntwo\nthree\n");
+    for line in ["diff --session a", "diff /p/f --session a"] {
+        assert_eq!(added(&cli, line), ["two", "three"], "{line}");
+    }
+}
+
+#[test]
 fn a_proposing_key_sees_the_diff_of_its_session() {
     for split in ["sync", "zones split /p"] {
         let home = Home::new();

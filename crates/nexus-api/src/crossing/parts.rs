@@ -167,7 +167,8 @@ impl<'a> Parts<'a> {
     }
 
     pub(crate) fn of_session_diff(diff: &'a mut DiffSession) -> Self {
-        let parts = Self::default().at(&mut At::revision(Revision(diff.before)));
+        // If a split lies between the two revisions, only the subzone has both.
+        let parts = Self::default().at(&mut At::revision(Revision(diff.after)));
         let parts = parts.enters(&mut diff.path).enters(&mut diff.old_path);
         parts.names(&mut diff.actor)
     }
