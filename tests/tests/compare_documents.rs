@@ -160,10 +160,17 @@ fn text_keeps_its_encoding_through_edits_merges_and_undo() {
         http.write(&format!("{second}/f"), encode(&text(["a", "2", "3"])))
             .ok();
         http.write(&path, encode(&text(["b", "2", "3"]))).ok();
-        let resolution = json!({"path": path, "take": "content", "content": text(["ä", "2", "3"])});
-        let merge = json!({"fork": second, "resolutions": [resolution]});
-        http.post("/api/v2/merge", &merge).ok();
-        holds(["ä", "2", "3"]);
+        let resolving = |word: &str| {
+            let content = text([word, "2", "3"]);
+            let resolution = json!({"path": path, "take": "content", "content": content});
+            json!({"fork": second, "resolutions": [resolution]})
+        };
+        if folder == "/latin" {
+            // Neither side has this letter, so its byte would depend on the guess.
+            assert_eq!(http.post("/api/v2/merge", &resolving("ä")).status, 400);
+        }
+        http.post("/api/v2/merge", &resolving("ü")).ok();
+        holds(["ü", "2", "3"]);
     }
     let before = http.read("/latin/f").body;
     let refused = cli.fails(["edit", "/latin/f", "--old", "Müller", "--new", "日本"]);

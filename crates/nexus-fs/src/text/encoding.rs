@@ -1,5 +1,7 @@
 //! Decodes and encodes the text of files, with errors that say what to do.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_text::Decoded;
@@ -57,11 +59,31 @@ pub fn encode_text(encoding: nexus_text::Encoding, text: String) -> Result<Bytes
     })
 }
 
-/// Encodes a text that replaces `content` as that is encoded, or else as UTF-8.
-pub(crate) fn encode_like(content: &[u8], mut text: String) -> Result<Bytes> {
+/// Encodes a text that resolves a conflict as `content` is encoded, or else as UTF-8. `other` is the
+/// content on the other side.
+pub(crate) fn encode_like(content: &[u8], other: &[u8], mut text: String) -> Result<Bytes> {
     let Some(old) = Decoded::of(content).filter(|old| !old.encoding.is_utf8()) else {
         return Ok(text.into());
     };
+    if old.encoding.is_code_page() {
+        // A character of either side gets its former bytes again, even if the guess is wrong.
+        let is_legacy = str::from_utf8(other).is_err();
+        let other = old.encoding.decode(other).filter(|_| is_legacy);
+        let other = other.unwrap_or_default();
+        let known: HashSet<char> = old.text.chars().chain(other.chars()).collect();
+        if let Some(new) = text
+            .chars()
+            .find(|it| !it.is_ascii() && !known.contains(it))
+        {
+            return Err(Error::invalid(
+                "nothing was merged, because the file's encoding is a guess, and the text has a \
+                 character that neither side has; resolve the conflict without it, and then edit \
+                 the file",
+            )
+            .with("encoding", old.encoding.name())
+            .with("character", new.escape_debug()));
+        }
+    }
     if old.has_mark() && !text.starts_with('\u{feff}') {
         text.insert(0, '\u{feff}');
     }

@@ -102,7 +102,8 @@ impl Planner<'_, '_> {
                 self.plan.mark(ours.path.clone());
                 self.plan.note(MergeChangeKind::Merged, ours.path.clone());
                 let replaced = self.text(&ours.record).await?.unwrap_or_default();
-                let given = compute(move || encode_like(&replaced, given)).await?;
+                let other = self.text(theirs).await?.unwrap_or_default();
+                let given = compute(move || encode_like(&replaced, &other, given)).await?;
                 let given = given.map_err(|error| error.with("path", &ours.path))?;
                 let content = self.stored(given).await?;
                 self.write((path, source), content, None, ours);
