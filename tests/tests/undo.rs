@@ -4,6 +4,7 @@ use nexus_tests::{Cli, Home, http::Http};
 use serde_json::{Value, json};
 
 mod blame;
+mod blame_in_forks;
 mod complete;
 mod deleted;
 mod large;

@@ -3,13 +3,10 @@
 //! As in git, the search goes backwards. A save passes the lines that its predecessor has too on to
 //! that predecessor. It offers the rest to its other sources, such as the file in a merged fork, and
 //! is the origin of what then remains. The search ends as soon as every line has an origin.
-//!
-//! A proposal is closed to the caller. The system follows accepted lines into it, and tells only who
-//! saved them and when.
 
 use std::time::{Duration, Instant};
 
-use nexus_api::{Blame, FileBlame, LineMerge, LineOrigin, proposal_paths};
+use nexus_api::{Blame, FileBlame, LineMerge, LineOrigin};
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -30,10 +27,12 @@ use crate::{DIFF_BYTES_MAX, keys};
 mod lines;
 mod origin;
 mod updates;
+mod visibility;
 
 use lines::{Lines, Open};
 use origin::{Cut, describe};
 pub(super) use updates::origin_author;
+use visibility::{Access, Visibility};
 
 const SAVES: u32 = 10_000;
 const SAVES_MAX: u32 = 100_000;
@@ -48,7 +47,7 @@ struct Trail {
     at: Revision,
     lines: Vec<Open>,
     merge: Option<LineMerge>,
-    /// Whether the file is in a proposal that the caller cannot open.
+    /// Whether the caller cannot open the file.
     is_private: bool,
 }
 
@@ -57,6 +56,7 @@ struct Search<'a> {
     system: &'a Session,
     /// Whether the current trail is private.
     is_private: bool,
+    visibility: Visibility<'a>,
     view: View<'a>,
     /// The name tells how to read a document.
     path: &'a str,
@@ -79,19 +79,21 @@ impl Session {
     pub async fn blame(&self, query: Blame) -> Result<FileBlame> {
         let (path, at) = (query.path.as_str(), At::try_from(&query.at)?);
         let system = Session::new(&self.zone, Context::system());
+        let saves_left = saves_to_examine(query.limit)?;
+        let (stat, inode) = self.file(path, at, ReadKind::Read).await?;
         let mut search = Search {
             session: self,
             system: &system,
             is_private: false,
+            visibility: Visibility::new(self, &system, path).await?,
             view: self.view(At::Latest).await?,
             path,
             origins: Vec::new(),
             found: Vec::new(),
             trails: Vec::new(),
-            saves_left: saves_to_examine(query.limit)?,
+            saves_left,
             started: Instant::now(),
         };
-        let (stat, inode) = self.file(path, at, ReadKind::Read).await?;
         let text = search.text(&inode.record).await?;
         let all = Vec::from_iter((0..text.split_inclusive('\n').count()).map(|it| (it, it)));
         search.found = vec![(0, 0); all.len()];
@@ -115,10 +117,6 @@ fn saves_to_examine(limit: Option<u32>) -> Result<u32> {
     }
 }
 
-fn is_in_proposal(path: Option<&str>) -> bool {
-    path.is_some_and(proposal_paths::contains)
-}
-
 impl Search<'_> {
     /// Finds the origins of the open lines of a state. `merge` brought them into the blamed file.
     #[compile_once]
@@ -129,17 +127,24 @@ impl Search<'_> {
         mut lines: Lines,
         merge: Option<LineMerge>,
     ) -> Result<()> {
-        let reader = match self.is_private {
+        let by_system = self.is_private || self.visibility.is_in_subfork();
+        let reader = match by_system {
             true => self.system,
             false => self.session,
         };
         let mut walk = Walk::new(reader, ino, state);
+        let mut caller = Identity::new(self.session);
         let mut next = walk.next_save().await?;
         while let Some(save) = next.filter(|_| lines.has_open()) {
             next = walk.next_save().await?;
+            let is_hidden = match &next {
+                Some(older) => by_system && self.visibility.hides(older, &save).await?,
+                None => walk.ends_hidden(),
+            };
+            next = next.filter(|_| !is_hidden);
             let earlier = match &next {
                 Some(older) => self.earlier_text(&older.state.record).await?.map_err(Some),
-                None => Err(walk.ends_hidden().then_some(Cut::Hidden)),
+                None => Err(is_hidden.then_some(Cut::Hidden)),
             };
             let (own, rest, cut) = match earlier {
                 Ok(text) => {
@@ -149,15 +154,19 @@ impl Search<'_> {
                 Err(cut) => (lines, None, cut),
             };
             if own.has_open() {
-                let mut origin = describe(&mut walk.identity, &save).await?;
-                if self.is_private && !is_in_proposal(origin.path.take().as_deref()) {
-                    break;
-                }
                 let is_gap = walk.follows_gap(&save, next.as_ref()).await?;
+                let is_private =
+                    by_system && self.visibility.access_to(&save).await? == Access::Private;
+                let identity = match by_system && !is_private {
+                    true => &mut caller,
+                    false => &mut walk.identity,
+                };
+                let mut origin = describe(identity, &save).await?;
+                origin.path = origin.path.take().filter(|_| !is_private);
                 let cut = cut.or(is_gap.then_some(Cut::Collected));
                 origin.cut = cut.map(Into::into).or(origin.cut);
                 origin.merge.clone_from(&merge);
-                self.settle(&mut walk.identity, &save, next.as_ref(), own, origin)
+                self.settle(identity, &save, next.as_ref(), own, origin)
                     .await?;
             }
             let Some(rest) = rest else { break };
@@ -218,7 +227,7 @@ impl Search<'_> {
         let mut taken = origin.clone();
         taken.merge = taken.merge.or(merge.clone());
         for (ino, at) in sources {
-            let (text, is_private) = self.source_text(identity, ino, at).await?;
+            let (text, is_private) = self.source_text(ino, at).await?;
             let unfollowed = if is_private { Cut::Hidden } else { Cut::Limit };
             taken.cut = Some(text.as_ref().err().copied().unwrap_or(unfollowed).into());
             self.assign(&lines.open(), taken.clone());
@@ -282,25 +291,16 @@ impl Search<'_> {
     }
 
     /// Returns the text of a source, and whether its trail is private.
-    async fn source_text(
-        &mut self,
-        identity: &mut Identity<'_>,
-        ino: u64,
-        at: Revision,
-    ) -> Result<(Result<String, Cut>, bool)> {
+    async fn source_text(&mut self, ino: u64, at: Revision) -> Result<(Result<String, Cut>, bool)> {
         let state = self.view.as_of(at).inode(ino).await;
         let Some(state) = none_if(Kind::NotFound, state)?.flatten() else {
             return Ok((Err(Cut::Collected), false));
         };
-        let mut is_private = self.is_private;
-        if !identity.may_read(ino, &state.record, at).await? {
-            let system = Identity::new(self.system);
-            let path = system.readable_path(ino, &state.record, at).await?;
-            is_private = is_in_proposal(path.as_deref());
-            if !is_private {
-                return Ok((Err(Cut::Hidden), false));
-            }
-        }
+        let is_private = match self.visibility.access(ino, &state.record, at).await? {
+            Access::Open => false,
+            Access::Private => true,
+            Access::Hidden => return Ok((Err(Cut::Hidden), false)),
+        };
         Ok((self.earlier_text(&state.record).await?, is_private))
     }
 

@@ -272,6 +272,17 @@ impl<'a> Identity<'a> {
         state: &InodeRecord,
         at: Revision,
     ) -> Result<Option<String>> {
+        let place = self.place_at(ino, state, at).await?;
+        self.if_readable(place).await
+    }
+
+    /// Returns where a state lay at a revision. It checks no permissions.
+    pub(crate) async fn place_at(
+        &self,
+        ino: u64,
+        state: &InodeRecord,
+        at: Revision,
+    ) -> Result<Option<Place>> {
         let then = self.view.as_of(at);
         let place = match none_if(Kind::NotFound, Box::pin(then.path_of(ino)).await)? {
             Some(place) => place,
@@ -279,10 +290,10 @@ impl<'a> Identity<'a> {
                 .await?
                 .map(|above| place_below(above, ino, state)),
         };
-        self.if_readable(place).await
+        Ok(place)
     }
 
-    async fn if_readable(&self, place: Option<Place>) -> Result<Option<String>> {
+    pub(crate) async fn if_readable(&self, place: Option<Place>) -> Result<Option<String>> {
         let Some((path, chain)) = place else {
             return Ok(None);
         };
@@ -292,7 +303,7 @@ impl<'a> Identity<'a> {
 }
 
 /// A path, and the inodes along it.
-type Place = (String, Vec<u64>);
+pub(crate) type Place = (String, Vec<u64>);
 
 fn place_below((above, chain): Place, ino: u64, state: &InodeRecord) -> Place {
     (path::join(&above, &state.name), [chain, vec![ino]].concat())
