@@ -80,3 +80,33 @@ fn what_was_saved_in_a_restricted_directory_stays_hidden() {
     assert_eq!(authors(&lead, "/try/sub/f"), "coder admin");
     assert_eq!(authors(&ann, "/try/sub/f"), "^admin ^admin");
 }
+
+#[test]
+fn a_move_between_zones_that_is_not_followed_is_marked() {
+    let home = Home::new();
+    let node = home.start();
+    let Team { lead, ann, .. } = Team::of(&node);
+    let key = proposing_key(&node, "bot");
+    all(&lead, "mkdir -p /p/sub; zones split /p/sub");
+    for name in ["a", "b", "sub/c", "sub/d", "sub/replaced"] {
+        ok(&ann, &format!("write /p/{name} {name}"));
+    }
+    all(
+        &lead,
+        "fork /p /try; mv /try/b /try/sub/replaced; mv /try/sub/d /try/d",
+    );
+    assert_eq!(authors(&ann, "/try/d"), "^admin");
+    ok(&lead, "merge /try");
+    all(&node.cli_with(&key), "mv /p/a /p/sub/a; mv /p/sub/c /p/c");
+    accept(&ann, &key);
+    for (path, mover) in [
+        ("/p/sub/a", "^bot"),
+        ("/p/c", "^bot"),
+        ("/p/sub/replaced", "^admin"),
+        ("/p/d", "^admin"),
+    ] {
+        assert_eq!(authors(&ann, path), mover, "{path}");
+        let json = ok(&ann, &format!("blame {path} --json"));
+        assert!(json.contains("from another zone"), "{json}");
+    }
+}

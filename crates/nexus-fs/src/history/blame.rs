@@ -209,7 +209,12 @@ impl Search<'_> {
             origin.cut.get_or_insert_with(|| Cut::Update.into());
             sources.extend(brought);
         }
-        let has_arrived = record.arrival(save.ino).is_some();
+        let moved = record.moved_from.as_deref().filter(|it| it.of == save.ino);
+        // A move in a fork, or across a border, overwrites an existing file in place.
+        if moved.is_some_and(|it| !it.in_tree && it.time == record.changed) {
+            origin.cut = Some(Cut::Zone.into());
+        }
+        let has_arrived = moved.is_some();
         let replaced = older.filter(|it| it.ino != save.ino);
         if has_arrived || replaced.is_some() {
             match none_if(Kind::NotFound, self.view.as_of(at).inode(save.ino).await)? {
