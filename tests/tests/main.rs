@@ -60,6 +60,7 @@ mod released;
 mod restricted_proposals;
 mod reviews;
 mod reviews_meanwhile;
+mod reviews_remembered;
 mod runs;
 mod s3;
 mod settings_paths;

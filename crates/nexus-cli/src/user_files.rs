@@ -10,7 +10,7 @@ use nexus_client::{Error, Result};
 
 use crate::io::io_error;
 
-const BYTES_MAX: u64 = 1 << 20;
+pub(crate) const BYTES_MAX: u64 = 1 << 20;
 
 /// Returns the path of a configuration file, or `None` if the user has no home folder.
 pub(crate) fn path(name: &str) -> Option<PathBuf> {

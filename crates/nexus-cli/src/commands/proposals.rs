@@ -1,10 +1,12 @@
 //! `nexus proposals`: lists, shows and decides the changes that proposing keys have made.
 
+use std::collections::BTreeSet;
+
 use clap::{Args, Subcommand};
 use nexus_api::{
-    AcceptProposal, DecidedProposal, GetOwnProposal, ListProposals, MergeEntry, MergeStrategy,
-    Proposal, ProposalDecision, ProposalReview, RejectProposal, ReturnProposal, ReviewMerge,
-    ReviewProposal, SelectedEntry, SubmitProposal, ask,
+    AcceptProposal, DecidedProposal, GetOwnProposal, ListProposals, MergeStrategy, Proposal,
+    ProposalDecision, ProposalReview, RejectProposal, ReturnProposal, ReviewMerge, ReviewProposal,
+    SelectedEntry, SubmitProposal, ask,
 };
 use nexus_client::{Client, Error, Result};
 
@@ -16,6 +18,8 @@ use crate::report::{confirmation, note, warn, warn_all};
 use crate::style::Style;
 
 mod seen;
+
+use seen::{Change, Seen, is_chosen};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -110,10 +114,12 @@ impl Proposals {
             } => {
                 let mut request = match reviewed {
                     Some(token) => chosen.reviewed_as(token),
-                    None => chosen.into_seen(&client).await?,
+                    None => chosen.as_seen(&client).await?,
                 };
                 request.comment = comment;
-                client.call(request).await?
+                let decided = client.call(request).await?;
+                forget(&chosen.id, &chosen.paths);
+                decided
             }
             Action::Reject { id, force, comment } => {
                 let version = match force {
@@ -125,7 +131,9 @@ impl Proposals {
                     version,
                     comment
                 });
-                client.call(request).await?
+                let decided = client.call(request).await?;
+                forget(&decided.proposal.id, &[]);
+                decided
             }
             Action::Return { id, comment } => {
                 client.call(ask!(ReturnProposal { id, comment })).await?
@@ -134,6 +142,13 @@ impl Proposals {
         warn_all(&decided.proposal.warnings);
         app.out
             .show_value(&decided, |_| confirmation(outcome(&decided)))
+    }
+}
+
+/// The decision stands, so a failure is only a warning.
+fn forget(id: &str, chosen: &[RemotePath]) {
+    if let Err(error) = Seen::forget(id, chosen) {
+        warn(&error.to_string());
     }
 }
 
@@ -184,12 +199,12 @@ impl Chosen {
     }
 
     async fn show(self, app: &mut App, client: &Client) -> Result<()> {
-        let (mut page, mut marks) = (self.page(client, true, None).await?, Vec::new());
-        if self.paths.is_empty() {
-            marks.push(seen::mark(&self.id, "", &page.proposal.version));
-        }
-        let warnings = page.proposal.warnings.iter();
-        marks.extend(warnings.map(|it| seen::mark(&self.id, "", it)));
+        let mut page = self.page(client, true, None).await?;
+        let mut seen = Seen {
+            version: self.paths.is_empty().then(|| page.proposal.version.clone()),
+            warnings: page.proposal.warnings.clone(),
+            changes: BTreeSet::new(),
+        };
         if !app.out.is_json() {
             show_proposal(app, &page.proposal)?;
         }
@@ -199,8 +214,10 @@ impl Chosen {
                 let lines = entries.iter().flat_map(|it| entry_lines(it, style));
                 lines.collect::<Vec<_>>().join("\n")
             })?;
-            let mark = |it: &MergeEntry| seen::mark(&self.id, &it.path, &it.digest);
-            marks.extend(entries.iter().map(mark));
+            let changes = entries
+                .iter()
+                .map(|it| (it.path.clone(), it.digest.clone()));
+            seen.changes.extend(changes);
             match page.review.next.take() {
                 Some(next) => page = self.page(client, true, Some(next)).await?,
                 None => break,
@@ -210,20 +227,18 @@ impl Chosen {
         if page.review.unresolved > 0 {
             note("add `--strategy theirs` to see the proposal's side of the conflicts");
         }
-        let remembered = seen::remember(&marks);
-        if let Err(error) = &remembered {
+        if let Err(error) = seen.remember(&self.id, &self.paths) {
             warn(&error.to_string());
-        }
-        if remembered.is_err() || marks.len() > seen::MARKS_MAX {
             let token = &page.review.token;
             warn(&format!(
-                "this review is not remembered; accept it with `--reviewed {token}`"
+                "this review is not remembered; accept it with the same arguments and \
+                 `--reviewed {token}`"
             ));
         }
         Ok(())
     }
 
-    fn reviewed_as(self, token: String) -> AcceptProposal {
+    fn reviewed_as(&self, token: String) -> AcceptProposal {
         let select = |path: &RemotePath| SelectedEntry {
             path: path.to_string(),
             digest: None,
@@ -232,49 +247,54 @@ impl Chosen {
             only: (!self.paths.is_empty()).then(|| self.paths.iter().map(select).collect()),
             reviewed: Some(token),
             strategy: self.strategy,
-            id: self.id
+            id: self.id.clone()
         })
     }
 
-    /// Returns the request for the chosen changes as they are now, if `show` has printed each of them.
-    async fn into_seen(self, client: &Client) -> Result<AcceptProposal> {
-        let (marks, mut chosen, mut cursor) = (seen::marks()?, Vec::new(), None);
+    /// Returns the request for the chosen changes, if they are those that `show` has last printed.
+    async fn as_seen(&self, client: &Client) -> Result<AcceptProposal> {
+        let seen = Seen::of(&self.id)?;
+        let (mut present, mut cursor) = (BTreeSet::<Change>::new(), None);
         let token = loop {
             let ProposalReview { proposal, review } = self.page(client, false, cursor).await?;
-            let is_new = |it: &&String| !marks.contains(&seen::mark(&self.id, "", it));
-            if let Some(warning) = proposal.warnings.iter().find(is_new) {
+            let mut warnings = proposal.warnings.iter();
+            if let Some(warning) = warnings.find(|it| !seen.warnings.contains(*it)) {
                 return Err(self.unseen().with("warning", warning));
             }
-            for entry in review.entries {
-                if !marks.contains(&seen::mark(&self.id, &entry.path, &entry.digest)) {
-                    return Err(self.unseen().with("path", entry.path));
-                }
-                chosen.push(SelectedEntry {
-                    path: entry.path,
-                    digest: Some(entry.digest),
-                });
-            }
+            present.extend(review.entries.into_iter().map(|it| (it.path, it.digest)));
             cursor = review.next;
             if cursor.is_none() {
                 break review.token;
             }
         };
+        if let Some((path, _)) = present.difference(&seen.changes).next() {
+            return Err(self.unseen().with("path", path));
+        }
+        // The other changes may be harmful without it, as a removal is without its replacement.
+        let withdrawn = |it: &&Change| is_chosen(&self.paths, &it.0) && !present.contains(*it);
+        if let Some((path, _)) = seen.changes.iter().find(withdrawn) {
+            return Err(self.unseen().with("withdrawn", path));
+        }
         if self.paths.is_empty() {
             return Ok(self.reviewed_as(token));
         }
-        let is_chosen = |path: &&RemotePath| {
-            let mut entries = chosen.iter();
-            entries.any(|it| nexus_api::path::is_within(&it.path, path.as_str()))
+        let is_unchanged = |top: &&RemotePath| {
+            let mut changes = present.iter();
+            !changes.any(|it| nexus_api::path::is_within(&it.0, top.as_str()))
         };
-        if let Some(path) = self.paths.iter().find(|path| !is_chosen(path)) {
+        if let Some(path) = self.paths.iter().find(is_unchanged) {
             let message =
                 "the proposal changes nothing at this path; name a path that `show` lists";
             return Err(Error::not_found(message).with("path", path));
         }
+        let select = |(path, digest): Change| SelectedEntry {
+            path,
+            digest: Some(digest),
+        };
         Ok(ask!(AcceptProposal {
-            only: Some(chosen),
+            only: Some(present.into_iter().map(select).collect()),
             strategy: self.strategy,
-            id: self.id
+            id: self.id.clone()
         }))
     }
 
@@ -297,7 +317,7 @@ async fn seen_version(client: &Client, id: &str) -> Result<String> {
         limit: Some(1)
     });
     let version = client.call(request).await?.proposal.version;
-    if seen::marks()?.contains(&seen::mark(id, "", &version)) {
+    if Seen::of(id)?.version.as_ref() == Some(&version) {
         return Ok(version);
     }
     Err(Error::conflict(format!(
