@@ -87,6 +87,40 @@ fn a_change_after_the_decision_stops_the_move_of_a_file_or_a_directory() {
 }
 
 #[test]
+fn nobody_is_asked_about_a_text_that_the_file_no_longer_has() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    // The copy fails while its source is missing, which leaves time for a change after the `parse`.
+    let workflow = "
+on: {files: 'go.md'}
+steps:
+  - parse: {path: draft.md}
+  - copy: {from: late, to: done}
+  - approval: {message: 'Publish {{ steps.parse.text }}?'}
+  - move: {from: draft.md, to: out.md}";
+    enable(&cli, "/.nexus/workflows/w.yaml", workflow);
+    ok(&cli, "write /draft.md good");
+    ok(&cli, "write /go.md now");
+    wait_for(&cli, "`copy` failed");
+    ok(&cli, "write /late x");
+    let retry_with = |text: &str| {
+        ok(&cli, &format!("write /draft.md {text}"));
+        node.http()
+            .post("/api/v2/workflows/retry", &json!({ "id": 1 }))
+            .ok();
+    };
+    retry_with("bad");
+    wait_for(&cli, "has changed since it was read or approved");
+    assert_eq!(ok(&cli, "workflow approvals"), "");
+
+    retry_with("good");
+    ok(&cli, &format!("workflow approve {}", approval(&cli)));
+    wait_for(&cli, "succeeded");
+    assert_eq!(ok(&cli, "cat /out.md"), "good");
+}
+
+#[test]
 fn an_approved_directory_is_copied_and_moved_between_zones() {
     let home = Home::new();
     let node = home.start();

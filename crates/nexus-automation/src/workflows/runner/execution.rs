@@ -12,11 +12,11 @@ use nexus_kernel::{Error, Result};
 use serde_json::{Value, json};
 use tracing::Instrument;
 
-use super::subject::Subject;
+use super::subject::{Subject, parsed_for_approval};
 use super::{Entry, Mask, Outcome, RUN_BYTES_MAX, Runner};
 use crate::context::encode;
 use crate::workflows::catalog::Enabled;
-use crate::workflows::fingerprints::Approved;
+use crate::workflows::fingerprints::{Approved, fingerprint};
 use crate::workflows::run::{Finished, Question, Run, finished_steps, steps_of};
 use crate::workflows::step::{Action, Approval, ForEach, Step};
 use crate::workflows::template::Scope;
@@ -129,7 +129,7 @@ impl<'a> Execution<'a> {
     }
 
     async fn single(&mut self, step: &Step, name: &str) -> Result<Stop> {
-        let entry = self.entry(name);
+        let mut entry = self.entry(name);
         let attempt = match (step.applies(&self.scope), &step.action) {
             (Ok(true), Action::Approval(approval)) => {
                 match Box::pin(self.ask(step, approval, name, &entry)).await {
@@ -138,16 +138,39 @@ impl<'a> Execution<'a> {
                     Err(error) => Err(error),
                 }
             }
-            (Ok(true), _) => {
-                let span = tracing::info_span!("step", name);
-                let attempt = self
-                    .runner
-                    .attempt(self.id, self.enabled, step, &self.scope, &entry);
-                attempt.instrument(span).await
-            }
+            (Ok(true), _) => match Box::pin(self.bind_parsed(step, &mut entry.approved)).await {
+                Ok(()) => {
+                    let span = tracing::info_span!("step", name);
+                    let attempt =
+                        self.runner
+                            .attempt(self.id, self.enabled, step, &self.scope, &entry);
+                    attempt.instrument(span).await
+                }
+                Err(error) => Err(error),
+            },
             (applies, _) => applies.map(|_| (StepState::Skipped, json!({}))),
         };
         self.conclude(step, name, &entry, attempt).await
+    }
+
+    /// Binds the next approval to the content that a step parses. Otherwise the person could be shown
+    /// the text, or a summary, of another content than the one that they approve.
+    async fn bind_parsed(&self, step: &Step, approved: &mut Approved) -> Result<()> {
+        let workflow = &self.enabled.definition;
+        let path = parsed_for_approval(step, workflow, &self.scope, self.finished.values());
+        // A path with a secret must not be stored. The approval refuses it.
+        let path = path.filter(|it| !self.approved.contains_key(it) && self.mask.text(it) == *it);
+        let Some(path) = path else {
+            return Ok(());
+        };
+        let context = &*self.runner.context;
+        let owner = context
+            .files_of(&self.enabled.how.owner)?
+            .distrusting_links();
+        let present = fingerprint(context, &owner, &path).await?;
+        Arc::make_mut(&mut approved.files).insert(path.clone(), present.clone());
+        approved.changes.get_mut().insert(path, Some(present));
+        Ok(())
     }
 
     async fn ask(

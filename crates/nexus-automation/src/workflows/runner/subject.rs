@@ -25,6 +25,25 @@ fn too_many() -> Error {
     )
 }
 
+/// Returns the path that a step parses, if the next approval is about it.
+pub(super) fn parsed_for_approval<'v>(
+    step: &Step,
+    workflow: &Definition,
+    scope: &'v Scope,
+    outputs: impl Iterator<Item = &'v Value>,
+) -> Option<String> {
+    let Action::Parse(parse) = &step.action else {
+        return None;
+    };
+    let approval = with_inner(&workflow.source.steps)
+        .skip_while(|it| !std::ptr::eq(*it, step))
+        .find(|it| matches!(it.action, Action::Approval(_)))?;
+    // The two steps report these errors themselves.
+    let path = path_in(parse.path.as_ref(), workflow, &scope.copy()).ok()?;
+    let mut subject = Subject::of(approval, workflow, scope, outputs).ok()?;
+    subject.used.take(normal(&path))
+}
+
 /// What the steps after an approval use.
 pub(super) struct Subject<'a> {
     workflow: &'a Definition,
@@ -107,7 +126,7 @@ impl<'a> Subject<'a> {
     }
 
     /// Returns the fingerprints of the paths that later steps use, and of the known files that the
-    /// message names. Fails if an earlier approval of the execution was about other content.
+    /// message names. Fails if an earlier approval or `parse` step was about other content.
     pub(super) async fn fingerprints(
         &self,
         (context, files): (&ZoneContext, &Session),
