@@ -8,12 +8,14 @@ import { forEditors } from "../lib/roles.js";
 import { go, here } from "../lib/router.js";
 import { readText } from "../preview/content.js";
 import { form } from "../ui/form.js";
-import { act, ask, confirmButton } from "../ui/overlays.js";
+import { act, ask, confirmButton, dialogForm, openDialog } from "../ui/overlays.js";
 import { badge, button, card, fileLink, pageHead, time, who } from "../ui/parts.js";
 import { empty, notice, show } from "../ui/states.js";
 import { INDEX_WAIT_MS } from "./search.js";
 
 const SHOWN_MAX = 200;
+/** Ends the passage that stands for a long memory in a list. */
+const EXCERPT_MARK = "[…]";
 
 /**
  * Reads the file of a memory, and fails if it no longer has the text that the person saw.
@@ -42,10 +44,25 @@ const askToCorrect = ({ path, text: old }) =>
     },
   });
 
+/** @type {(path: string, etag?: string | null) => Promise<unknown>} */
+const activate = (path, etag) => patch("memories", { path, state: "active", if_match: etag });
+
+/** @param {string} path */
+async function askToApproveWhole(path) {
+  const { text, etag, isExact } = await readText(path);
+  if (!isExact) throw new Error("this memory cannot be shown whole; review its file, and use `nexus memories approve`");
+  openDialog(
+    "Approve this memory?",
+    el("p.passage", { dir: "auto" }, text),
+    dialogForm({ submit: "Approve", action: () => activate(path, etag) }),
+  );
+}
+
 /** @param {Api["Memory"]} memory */
 export function memoryView(memory) {
   const { path, text, state, pinned, sources, tags, mount, etag } = memory;
-  const approve = () => patch("memories", { path, state: "active", if_match: etag });
+  const approve = () =>
+    text.endsWith(EXCERPT_MARK) ? act(() => askToApproveWhole(path)) : act(() => activate(path, etag), "Approved.");
   return el(
     "li.row",
     { key: path },
@@ -68,7 +85,7 @@ export function memoryView(memory) {
         parentOf(path),
         el(
           "div.actions",
-          state === "pending" && button("Approve", () => act(approve, "Approved."), { style: "primary" }),
+          state === "pending" && button("Approve", approve, { style: "primary" }),
           button("Correct", () => askToCorrect(memory)),
           confirmButton("Forget", "this memory", "It is erased with its whole history. This cannot be undone.", () =>
             readUnchanged(path, text).then(() => del("memories", { path })),
