@@ -2,6 +2,7 @@
 
 import { fromZones, zonesAt } from "../activity/zones.js";
 import { allow, get, post } from "../lib/api.js";
+import { count } from "../lib/format.js";
 import { keepLoaded, RECHECK_MS } from "../lib/load.js";
 import { canWrite, home } from "../lib/login.js";
 import { parentOf } from "../lib/paths.js";
@@ -27,8 +28,16 @@ async function firstPages(load) {
   return { items, hasMore: !!next };
 }
 
-const loadProposals = () =>
-  firstPages((cursor) => get("proposals", { cursor }).then(({ proposals, next }) => ({ items: proposals, next })));
+async function loadProposals() {
+  let unexamined = 0;
+  const found = await firstPages(async (cursor) => {
+    const page = await get("proposals", { cursor });
+    unexamined += page.unexamined;
+    return { items: page.proposals, next: page.next };
+  });
+  const warning = `${count(unexamined, "proposal")} could not be examined. An administrator's inbox says why.`;
+  return { ...found, warnings: unexamined ? [warning] : [] };
+}
 
 const loadApprovals = () =>
   firstPages((cursor) =>
