@@ -63,7 +63,13 @@ fn needs_person(context: &Context, name: &str, request: &Map<String, Value>) -> 
         let is_pending = |state: &Value| state.is_null() || state.as_str() == Some("pending");
         name == UpdateMemory::ROW.name && !request.get("state").is_none_or(is_pending)
     };
-    name == DecideApproval::ROW.name || approves && context.principal.kind == PrincipalKind::User
+    let decisions = [
+        DecideApproval::ROW.name,
+        AcceptProposal::ROW.name,
+        RejectProposal::ROW.name,
+        ReturnProposal::ROW.name,
+    ];
+    decisions.contains(&name) || approves && context.principal.kind == PrincipalKind::User
 }
 
 impl Catalog {
@@ -149,18 +155,6 @@ impl Operations for Catalog {
             let refusal = Error::denied(
                 "only a person can make this decision, and MCP calls come from a model; ask the \
                  person to use the console or the `nexus` command",
-            );
-            return futures::future::err(refusal).boxed();
-        }
-        let decisions = [
-            AcceptProposal::ROW,
-            RejectProposal::ROW,
-            ReturnProposal::ROW,
-        ];
-        if decisions.iter().any(|row| row.name == name) {
-            let refusal = Error::denied(
-                "only a person can decide a proposal, and MCP calls come from a model; ask the \
-                 person to use the console or `nexus proposals`",
             );
             return futures::future::err(refusal).boxed();
         }
