@@ -472,6 +472,7 @@ impl Volume for WithPast {
     async fn revision(&self) -> Result<Revision>;
     fn now(&self) -> Timestamp;
     async fn sync(&self) -> Result<()>;
+    async fn end(&self);
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>>;
     fn is_own(&self, record: &Record) -> bool;
     fn shares_locks(&self) -> bool;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption, SessionACL};
+use futures::future::join;
 use nexus_kernel::{Error, Result};
 use nexus_types::SystemFiles;
 use rustix::mount::UnmountFlags;
@@ -181,7 +182,9 @@ impl Mount {
         }
         let stored = async {
             self.core.close_all().await;
-            self.core.volume.sync().await
+            join(self.core.volume.sync(), self.core.volume.end())
+                .await
+                .0
         };
         let stored = tokio::time::timeout(deadline, stored).await;
         tracing::info!(directory = %self.directory.display(), "unmounted");

@@ -146,6 +146,10 @@ pub trait Volume: Send + Sync + 'static {
     /// Makes all earlier changes durable.
     async fn sync(&self) -> Result<()>;
 
+    /// Gives back the leases and handles that the volume holds on a node. It is called at the
+    /// unmount, when all files are closed.
+    async fn end(&self) {}
+
     /// Streams every commit after a revision, in order, and then waits for new commits.
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>>;
 

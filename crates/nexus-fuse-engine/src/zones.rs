@@ -432,6 +432,15 @@ impl Volume for WithZones {
         failed.find(|error| !has_ended(error)).map_or(Ok(()), Err)
     }
 
+    async fn end(&self) {
+        let zones = self.table.entered();
+        let mut ends = vec![self.home.end()];
+        for zone in &zones {
+            ends.push(zone.volume.end());
+        }
+        join_all(ends).await;
+    }
+
     fn is_past(&self) -> bool;
     async fn revision(&self) -> Result<Revision>;
     fn now(&self) -> Timestamp;

@@ -21,7 +21,7 @@ use small_files::{Content, Streak};
 
 /// How long the node lets a commit wait for the confirmation of a recall. A mount that has had no
 /// news for that long may have missed one, and does not use its cache.
-const RECALL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const RECALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct DirectoryCache(Mutex<Cached>);

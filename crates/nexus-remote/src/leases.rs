@@ -14,7 +14,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::convert;
-use crate::directory_cache::{Call, DirectoryCache};
+use crate::directory_cache::{Call, DirectoryCache, RECALL_TIMEOUT};
 
 /// How long a lease lasts, counted from before it was requested.
 const TERM: Duration = Duration::from_secs(5);
@@ -149,6 +149,14 @@ impl Leases {
         }));
     }
 
+    /// Ends the leases, so that no other client waits for this volume. Otherwise they expire.
+    pub(crate) async fn release(&self) {
+        self.cache.clear();
+        if self.is_supported() {
+            _ = timeout(RECALL_TIMEOUT, self.inodes.release_directory_leases()).await;
+        }
+    }
+
     fn recall(&self, inos: impl IntoIterator<Item = Ino>) {
         for directory in self.cache.recall(inos) {
             self.note(directory, Recent::Paused, PAUSE);
@@ -183,7 +191,6 @@ impl Leases {
 
 impl Drop for Leases {
     fn drop(&mut self) {
-        // This cancels the waiting call, upon which the node ends the leases.
         self.listener.abort();
     }
 }

@@ -47,6 +47,8 @@ struct State {
     newest: u64,
     /// The commits up to this one need no check. A flush that changes nothing names such a commit.
     checked: Revision,
+    /// The newest revision that the volume has heard of.
+    reached: Revision,
     is_sync_planned: bool,
 }
 
@@ -85,6 +87,11 @@ impl Unsynced {
     /// Returns a client whose relaxed changes are noted here.
     pub(crate) fn watching(self: &Arc<Self>, inodes: Inodes) -> Inodes {
         inodes.telling(Arc::<Self>::clone(self))
+    }
+
+    /// Returns a revision that is at least that of every removal and rename which has returned.
+    pub(crate) fn newest_revision(&self) -> Revision {
+        self.state.lock().reached
     }
 
     pub(crate) fn losses(&self) -> MutexGuard<'_, Losses> {
@@ -237,6 +244,11 @@ impl RelaxedChanges for Unsynced {
         } else if !std::mem::replace(&mut state.is_sync_planned, true) {
             self.sync_in(SYNC_AFTER);
         }
+    }
+
+    fn reached(&self, revision: Revision) {
+        let mut state = self.state.lock();
+        state.reached = state.reached.max(revision);
     }
 }
 

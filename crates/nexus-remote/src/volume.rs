@@ -5,8 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::join;
 use futures::stream::BoxStream;
-use nexus_client::{Client, Inodes, MoveOptions, Opened};
+use nexus_client::{Client, Inodes, MoveOptions, Opened, RelaxedChanges};
 use nexus_fuse_engine::{
     Caller, Coverage, MountedVolume, Name, PastVolume, RenameAcross, Volume, VolumeFile,
 };
@@ -397,17 +398,23 @@ impl Volume for RemoteVolume {
     }
 
     async fn sync(&self) -> Result<()> {
-        let synced = self.shared.unsynced.sync_directory();
-        futures::join!(synced, self.shared.open.closing.drain()).0
+        self.shared.unsynced.sync_directory().await
+    }
+
+    async fn end(&self) {
+        let released = self.shared.leases.release();
+        join(released, self.shared.open.closing.drain()).await;
     }
 
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {
         let shared = Arc::clone(&self.shared);
+        shared.unsynced.reached(after);
         // Invalidate prefetched bytes before the kernel is notified of the change. Otherwise the
         // kernel would read the stale bytes again and cache them.
         let hear = move |record: &Result<Record>| match record {
-            Ok(record) if shared.is_own(record) => {}
+            Ok(record) if shared.is_own(record) => shared.unsynced.reached(record.revision),
             Ok(record) => {
+                shared.unsynced.reached(record.revision);
                 for change in &record.changes {
                     shared.prefetching.invalidate(change.ino.0);
                 }

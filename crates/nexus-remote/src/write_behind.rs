@@ -470,6 +470,11 @@ impl Volume for WriteBehindVolume {
         self.remote.sync().await
     }
 
+    async fn end(&self) {
+        self.behind.drain().await;
+        self.remote.end().await;
+    }
+
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {
         let behind = Arc::clone(&self.behind);
         let changes = self.remote.changes(after);

@@ -4,24 +4,30 @@
 //! another client has changed a covered inode, and before that commit is acknowledged, the node
 //! recalls the inode and waits for the holder to confirm. An inode is covered before it is read, so
 //! the holder either reads a change or gets its recall.
+//!
+//! A holder that cannot be reached stops using its cache a second after its last call. Commits wait
+//! for that after a broken connection, and after a restart or failover of a zone that had leases.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use nexus_kernel::{Error, Result};
-use nexus_service_api::Context;
+use nexus_kernel::{Error, Metastore, Result, Timestamp};
+use nexus_service_api::{Clock, Context};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::lease_holders::{Bans, HolderId};
 
+mod marker;
 mod order;
 #[cfg(test)]
 mod tests;
 
-use order::{CommitOrder, Ticket};
+use marker::Marker;
+use order::CommitOrder;
+pub(crate) use order::Ticket;
 
 /// How long a lease lasts.
 const TERM: Duration = Duration::from_secs(5);
@@ -46,6 +52,7 @@ pub struct DirectoryLeases {
     holders: Mutex<Vec<Holder>>,
     order: CommitOrder,
     bans: Bans,
+    marker: Marker,
     /// No lease is granted before this time.
     closed_until: Mutex<Option<Instant>>,
 }
@@ -97,6 +104,23 @@ struct Holder {
     confirmed: watch::Sender<u64>,
 }
 
+impl DirectoryLeases {
+    /// Finds out whether mounts may rely on leases from the process that had the zone open before.
+    pub(crate) async fn load(metastore: &dyn Metastore, clock: &dyn Clock) -> Result<Self> {
+        let marker = Marker::load(metastore, clock).await?;
+        Ok(Self {
+            marker,
+            ..Self::default()
+        })
+    }
+
+    /// Records in the zone that it has leases, which must precede [`cover`](Self::cover). That takes
+    /// one commit in five minutes.
+    pub async fn announce(&self, metastore: &dyn Metastore, now: Timestamp) -> Result<()> {
+        self.marker.renew(metastore, now).await
+    }
+}
+
 #[nexus_macros::declare_send]
 impl DirectoryLeases {
     /// Covers inodes with a lease for the caller. `above` are the directories on the path to them.
@@ -123,6 +147,9 @@ impl DirectoryLeases {
         let position = known.unwrap_or(holders.len());
         holders.extend(known.is_none().then(|| Holder::new(id, now)));
         let holder = &mut holders[position];
+        if known.is_none() && self.marker.inherited_for(TERM).is_some() {
+            holder.recall_earlier_leases();
+        }
         holder
             .above
             .extend(above.iter().map(|ino| (*ino, now + TERM)));
@@ -143,19 +170,23 @@ impl DirectoryLeases {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future ends the caller's leases, because it means that the caller has gone.
+    /// Dropping the future keeps the leases, because the caller may not know that its connection
+    /// has broken.
     pub async fn await_recall(&self, context: &Context, confirmed: u64) -> Result<Recall> {
         let (mut newest, confirmed) =
             self.with_holder(context, |holder| holder.confirm(confirmed))?;
-        let gone = scopeguard::guard(newest.clone(), |newest| drop(self.end(&newest)));
         _ = timeout(HEARTBEAT, newest.wait_for(|newest| *newest > confirmed)).await;
-        scopeguard::ScopeGuard::into_inner(gone);
         self.with_holder(context, |holder| {
             if !holder.newest.subscribe().same_channel(&newest) {
                 holder.recall_earlier_leases();
             }
             holder.unconfirmed()
         })
+    }
+
+    /// Ends the leases of a caller that no longer uses its cache.
+    pub fn release(&self, context: &Context) {
+        self.holders.lock().retain(|holder| !holder.id.is(context));
     }
 
     /// Returns whether another client may have cached a directory, or anything below it.
@@ -183,7 +214,14 @@ impl DirectoryLeases {
 
     /// Returns whether there are no leases, in which case a commit need not [recall](Self::recall).
     pub(crate) fn is_empty(&self) -> bool {
-        self.holders.lock().is_empty()
+        self.holders.lock().is_empty() && self.marker.inherited_for(RECALL_TIMEOUT).is_none()
+    }
+
+    /// Waits as long as the recalls of a commit can take, for a retried request that finds its commit.
+    pub(crate) async fn outwait_recalls(&self) {
+        if !self.is_empty() {
+            sleep(RECALL_TIMEOUT).await;
+        }
     }
 
     /// Notes that a commit is about to be sent.
@@ -211,14 +249,19 @@ impl DirectoryLeases {
         for (newest, mut confirmed, sequence) in waits {
             let confirmation = confirmed.wait_for(|confirmed| *confirmed >= sequence);
             let is_late = timeout_at(deadline, confirmation).await.is_err();
-            if is_late && let Some(holder) = self.end(&newest) {
+            if is_late && let Some(holder) = self.revoke(&newest) {
                 tracing::warn!(
                     "a mount did not confirm the recall of a directory lease in time, and loses its leases"
                 );
-                self.bans.add(&holder.id, RECALL_TIMEOUT);
+                self.bans.add(&holder, RECALL_TIMEOUT);
             }
         }
         close_until(Instant::now());
+        // Commits of service rows alone do not wait, because the failover of other zones needs them.
+        let inherited = self.marker.inherited_for(RECALL_TIMEOUT);
+        if let Some(ends) = inherited.filter(|_| !changed.inos.is_empty()) {
+            sleep_until(ends).await;
+        }
         // If the author is late, the commits that recalled its leases end them.
         _ = timeout_at(deadline, self.await_own_recalls(author, number)).await;
     }
@@ -278,12 +321,18 @@ impl DirectoryLeases {
         })
     }
 
-    /// Ends the leases of the holder whose recalls are announced on `newest`.
-    fn end(&self, newest: &watch::Receiver<u64>) -> Option<Holder> {
+    /// Ends the leases of the holder whose recalls are announced on `newest`, as soon as it can no
+    /// longer trust a lease that it has just received.
+    fn revoke(&self, newest: &watch::Receiver<u64>) -> Option<HolderId> {
         let is_it = |holder: &Holder| holder.newest.subscribe().same_channel(newest);
-        let mut holders = self.holders.lock();
+        let (now, mut holders) = (Instant::now(), self.holders.lock());
         let position = holders.iter().position(is_it)?;
-        Some(holders.swap_remove(position))
+        let holder = &mut holders[position];
+        holder.recall_earlier_leases();
+        holder.ends = holder.ends.min(holder.heard + RECALL_TIMEOUT);
+        let id = holder.id.clone();
+        holders.retain(|holder| holder.ends > now);
+        Some(id)
     }
 }
 

@@ -170,6 +170,7 @@ impl Made {
         if durability == Durability::Sync {
             tree.metastore.sync().await?;
         }
+        tree.directory_leases.outwait_recalls().await;
         let (revision, mut answers) = (self.revision, Vec::new());
         let view = tree.view(At::Revision(revision)).await.map_err(|why| {
             let message = "the change was already applied, but its result has since been removed from \

@@ -179,6 +179,7 @@ impl Tree {
         let newest = crate::log::newest(&*metastore).await?;
         let floor = Floor::load(&*metastore).await?;
         let lost = LostRevisions::load(&*metastore).await?;
+        let directory_leases = DirectoryLeases::load(&*metastore, &*config.clock).await?;
         let content = ContentStore::new(
             Arc::clone(&metastore),
             stores.objects,
@@ -201,7 +202,7 @@ impl Tree {
             topology: AtomicU64::new(topology),
             mounts: MountPoints::default(),
             prepared,
-            directory_leases: DirectoryLeases::default(),
+            directory_leases,
             subtree_leases: SubtreeLeases::default(),
             row_followers: Default::default(),
             floor,

@@ -9,6 +9,7 @@ use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+mod broken_connections;
 mod close_to_open;
 mod command;
 mod existing_directories;

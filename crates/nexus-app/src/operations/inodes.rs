@@ -103,6 +103,10 @@ fn leases(table: &mut Table) {
     );
     table.serve_message(|call, Raw(request): Raw<AwaitRecallRequest>| async move {
         crate::audit::note_wait(true);
+        if request.release {
+            call.files.release_directory_leases();
+            return Ok(Raw(Recall::default()));
+        }
         let recall = call.files.await_recall(request.confirmed);
         let recall = call.zone()?.until_closing(recall).await?;
         Ok(Raw(Recall {

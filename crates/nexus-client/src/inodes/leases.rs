@@ -64,12 +64,30 @@ impl Inodes {
     /// Returns `NotFound` with the fact `leases` if all leases of this client have ended. After any
     /// error, nothing may be cached any longer.
     pub async fn await_recall(&self, confirmed: u64) -> Result<Recall> {
-        let recall = ask!(self.await_recall, v1::AwaitRecallRequest { confirmed })?;
+        let request = v1::AwaitRecallRequest {
+            confirmed,
+            release: false,
+        };
+        let recall = ask!(self.await_recall, request)?;
         Ok(Recall {
             sequence: recall.sequence,
             inos: recall.inos,
             everything: recall.everything,
         })
+    }
+
+    /// Ends the directory leases of a client that has dropped its cache. Otherwise another client's
+    /// next change may wait a second for it.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unavailable` if the node cannot be reached.
+    pub async fn release_directory_leases(&self) -> Result<()> {
+        let request = v1::AwaitRecallRequest {
+            confirmed: 0,
+            release: true,
+        };
+        ask!(self.await_recall, request).map(drop)
     }
 }
 

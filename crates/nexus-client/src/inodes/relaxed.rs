@@ -15,6 +15,9 @@ pub trait RelaxedChanges: Debug + Send + Sync {
     /// Notes a change to an inode, or to an unknown one if `ino` is 0. `revision` is that of its
     /// commit or of a later one in the same call, if the node has named it.
     fn acknowledged(&self, ino: u64, revision: Option<Revision>);
+
+    /// Notes that the zone has reached a revision. It is called for durable changes too.
+    fn reached(&self, revision: Revision);
 }
 
 impl Inodes {
@@ -33,12 +36,17 @@ impl Inodes {
         let relaxed: i32 = Durability::Relaxed.give();
         if self.durability == relaxed {
             self.tell(ino, revision);
+        } else if let (Some(listener), Some(revision)) = (&self.listener, revision) {
+            listener.reached(revision);
         }
     }
 
     pub(super) fn tell(&self, ino: u64, revision: Option<Revision>) {
         if let Some(listener) = &self.listener {
             listener.acknowledged(ino, revision);
+            if let Some(revision) = revision {
+                listener.reached(revision);
+            }
         }
     }
 

@@ -14,6 +14,7 @@ mod costs;
 mod cursors;
 mod deferred;
 mod deltas;
+mod directory_leases;
 mod drafts;
 mod edits;
 mod erasing;

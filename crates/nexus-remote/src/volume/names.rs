@@ -1,14 +1,17 @@
 //! Creates, removes, renames and links names, and updates the directory cache from the responses.
 
 use bytes::Bytes;
-use nexus_client::{LeasedDirectory, LogQuery, Opened};
+use futures::StreamExt;
+use nexus_client::{At, LeasedDirectory, LogQuery, Opened};
 use nexus_fuse_engine::Name;
-use nexus_kernel::{Kind, Result};
-use nexus_types::{Ino, NewInode, NewKind, Replace, SpecialFile, Stat};
-use tokio::time::Instant;
+use nexus_kernel::{Kind, Result, Revision};
+use nexus_service_api::RETRY_AFTER_MS;
+use nexus_types::{Change, ChangeKind, Ino, NewInode, NewKind, Record, Replace, SpecialFile, Stat};
+use tokio::time::{Instant, sleep};
 
 use super::{RemoteVolume, latest};
 use crate::convert;
+use crate::directory_cache::RECALL_TIMEOUT;
 use crate::retry::{Retry, with_retries};
 
 /// The number of recent commits that are searched for a change whose response was lost.
@@ -53,6 +56,44 @@ impl RemoteVolume {
         Ok(ours.then_some(found))
     }
 
+    /// Returns whether an earlier attempt of the same call, which began after the revision `after`,
+    /// has removed or renamed a name. Another client may have used the name since, as for a lock
+    /// file, and a repetition would take it from that client.
+    async fn is_taken(&self, name: Name<'_>, after: Revision) -> Result<bool> {
+        let mut records = self.client.log_all(LogQuery {
+            request_id: Some(self.shared.request_id.clone()),
+            since: Some(At::revision(after)),
+            ..LogQuery::default()
+        });
+        while let Some(record) = records.next().await {
+            let record = match record.and_then(Record::try_from) {
+                Ok(record) => record,
+                Err(error)
+                    if error.kind() == Kind::Unavailable
+                        || error.fact(RETRY_AFTER_MS).is_some() =>
+                {
+                    return Err(error.outcome_unknown());
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot read the log, so a change whose response was lost is repeated");
+                    break;
+                }
+            };
+            if let Some(ino) = taken_by(&record.changes, name) {
+                self.found_done(ino.0, Some(record.revision)).await;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Accepts that an earlier attempt has made a change. Its response would have waited until the
+    /// other mounts had dropped what it changed.
+    async fn found_done(&self, ino: u64, revision: Option<Revision>) {
+        self.inodes.note_change(ino, revision);
+        sleep(RECALL_TIMEOUT).await;
+    }
+
     async fn try_make(
         &self,
         at: Name<'_>,
@@ -78,18 +119,22 @@ impl RemoteVolume {
             head: Bytes::new(),
             size_max: None,
         };
-        self.inodes
-            .note_change(opened.stat.ino, Some(opened.stat.revision));
+        self.found_done(opened.stat.ino, Some(opened.stat.revision))
+            .await;
         Ok((opened, None))
     }
 
     pub(super) async fn remove(&self, (parent, name): Name<'_>, directory: bool) -> Result<()> {
-        let remove = |again| async move {
+        let after = self.shared.unsynced.newest_revision();
+        let remove = |again: bool| async move {
+            if again && self.is_taken((parent, name), after).await? {
+                return Ok(None);
+            }
             let removed = self.inodes.remove_and_get_parent(parent.0, name, directory);
             match removed.await {
                 // An earlier attempt of this call removed the entry.
                 Err(error) if again && error.kind() == Kind::NotFound => {
-                    self.inodes.note_change(parent.0, None);
+                    self.found_done(parent.0, None).await;
                     Ok(None)
                 }
                 removed => removed,
@@ -112,7 +157,8 @@ impl RemoteVolume {
         to: Name<'_>,
         replace: Replace,
     ) -> Result<Option<Stat>> {
-        let rename = |again| self.try_rename(from, to, replace, again);
+        let after = self.shared.unsynced.newest_revision();
+        let rename = |again: bool| self.try_rename(from, to, replace, again.then_some(after));
         if replace == Replace::Exchange {
             let _call = self.cache().begin_change(&[from, to], None);
             // An exchange is not retried, because a second one would undo the first.
@@ -144,20 +190,27 @@ impl RemoteVolume {
         }
     }
 
+    /// On a repetition, `began` is a revision from before the first attempt.
     async fn try_rename(
         &self,
         from: Name<'_>,
         to: Name<'_>,
         replace: Replace,
-        again: bool,
+        began: Option<Revision>,
     ) -> Result<Option<nexus_client::Stat>> {
+        if let Some(after) = began
+            && self.is_taken(from, after).await?
+        {
+            return Ok(None);
+        }
         let (from, to) = ((from.0.0, from.1), (to.0.0, to.1));
         let renamed = self.inodes.rename_and_get_attributes(from, to, replace);
         match renamed.await {
             // An earlier attempt of this call may have moved the entry.
-            Err(error) if again && error.kind() == Kind::NotFound => {
+            Err(error) if began.is_some() && error.kind() == Kind::NotFound => {
                 let moved = self.inodes.lookup(to.0, to.1, &latest()).await;
-                self.inodes.note_change(moved.map_err(|_| error)?.ino, None);
+                let ino = moved.map_err(|_| error)?.ino;
+                self.found_done(ino, None).await;
                 Ok(None)
             }
             renamed => renamed,
@@ -176,7 +229,7 @@ impl RemoteVolume {
                     let found = self.inodes.lookup(parent.0, name, &latest()).await?;
                     // If the inode matches, an earlier attempt of this call created the link.
                     if found.ino == ino.0 {
-                        self.inodes.note_change(found.ino, Some(found.revision));
+                        self.found_done(found.ino, Some(found.revision)).await;
                         Ok((found, false))
                     } else {
                         Err(error)
@@ -192,4 +245,15 @@ impl RemoteVolume {
         }
         Ok(linked)
     }
+}
+
+/// Returns the inode from which one of the changes has taken a name.
+fn taken_by(changes: &[Change], (directory, name): Name<'_>) -> Option<Ino> {
+    changes.iter().find_map(|change| {
+        let (parent, path) = match change.kind {
+            ChangeKind::FileDelete | ChangeKind::DirDelete => (change.parent, &change.path),
+            _ => (change.old_parent?, change.old_path.as_ref()?),
+        };
+        (parent == directory && path.rsplit('/').next() == Some(name)).then_some(change.ino)
+    })
 }

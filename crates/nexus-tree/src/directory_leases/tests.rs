@@ -89,10 +89,10 @@ async fn nobody_waits_for_a_holder_that_has_been_silent_for_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_a_holder_that_has_gone_or_whose_term_is_over() {
+async fn nobody_waits_for_a_holder_that_has_released_its_leases_or_whose_term_is_over() {
     let (leases, holder, other) = (DirectoryLeases::default(), client("a"), client("b"));
     leases.cover(&holder, &[5], &[1, 2]);
-    assert!(poll!(pin!(leases.await_recall(&holder, 0))).is_pending());
+    leases.release(&holder);
     assert!(leases.is_empty());
 
     leases.cover(&holder, &[5], &[1, 2]);

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use futures::future::{BoxFuture, OptionFuture};
 use nexus_kernel::{Commit, Durability, Error, Outcome, Result, Revision, Txn};
+use nexus_service_api::Context;
 use tokio::runtime::Handle;
 use tokio::sync::OwnedRwLockReadGuard;
 
@@ -15,7 +16,7 @@ use super::{Slot, Tx};
 use crate::cache::{Changing, MetaCache};
 use crate::callbacks::Removal;
 use crate::content::Pinned;
-use crate::directory_leases::Changed;
+use crate::directory_leases::{Changed, Ticket};
 use crate::forks::part_of;
 use crate::keys;
 use crate::quota::Reservation;
@@ -113,7 +114,8 @@ impl Tx<'_> {
             drop(ticket);
             return Box::pin(preparation.store(&tree, txn, effect, intents)).await;
         }
-        let (answer, effect) = InFlightCommit::new(&tree, txn, effect).answer().await;
+        effect.recall = Some((ticket, permissions));
+        let (answer, mut effect) = InFlightCommit::new(&tree, txn, effect).answer().await;
         match answer? {
             Commit::Applied(revision) => {
                 if let Some(held) = held {
@@ -122,8 +124,7 @@ impl Tx<'_> {
                 if let Some(interceptor) = interceptor {
                     intents.into_iter().for_each(|done| interceptor.after(done));
                 }
-                if !tree.directory_leases.is_empty() {
-                    let changed = effect.for_leases(permissions);
+                if let Some((ticket, changed)) = effect.take_recall(&tree) {
                     Box::pin(tree.directory_leases.end_commit(ticket, author, &changed)).await;
                 }
                 Ok(Some(Committed::new(revision, effect.inodes)))
@@ -230,6 +231,7 @@ impl Tx<'_> {
         CommitEffects {
             unmounts,
             admitted: None,
+            recall: None,
             moves: self.moves(),
             room,
             inodes: self.inodes,
@@ -275,7 +277,8 @@ async fn refresh_topology(view: &View<'_>) -> Result<()> {
 }
 
 /// A transaction that has been sent. If it is dropped before the result arrives, it continues in
-/// the background, because the store may still apply it and the caches must then be updated.
+/// the background, because the store may still apply it. The caches must then be updated, including
+/// those of mounts.
 struct InFlightCommit {
     tree: Arc<Tree>,
     commit: BoxFuture<'static, Result<Commit>>,
@@ -313,7 +316,18 @@ impl Drop for InFlightCommit {
         };
         let tree = Arc::clone(&self.tree);
         let commit = std::mem::replace(&mut self.commit, Box::pin(std::future::pending()));
-        runtime.spawn(async move { effect.finalise(&tree, changing, &commit.await) });
+        runtime.spawn(async move {
+            let answer = commit.await;
+            effect.finalise(&tree, changing, &answer);
+            let is_applied = matches!(answer, Ok(Commit::Applied(_)));
+            let recall = effect.take_recall(&tree).filter(|_| is_applied);
+            drop(effect);
+            if let Some((ticket, changed)) = recall {
+                // The author gets no response, so its own leases are recalled too.
+                let (leases, nobody) = (&tree.directory_leases, Context::system());
+                Box::pin(leases.end_commit(ticket, &nobody, &changed)).await;
+            }
+        });
     }
 }
 
@@ -328,6 +342,9 @@ struct CommitEffects {
     unmounts: bool,
     /// Makes a pause of commits wait for this one.
     admitted: Option<OwnedRwLockReadGuard<()>>,
+    /// The commit's place among those that recall directory leases, and whether it may change
+    /// permissions. A prepared part has none, because it recalls them when it is stored.
+    recall: Option<(Ticket, bool)>,
     room: Reserved,
     /// Protects content from the collector until the outcome is known.
     pinned: Vec<Arc<Pinned>>,
@@ -360,6 +377,12 @@ impl CommitEffects {
     fn changed_inodes(&self) -> impl Iterator<Item = &u64> {
         let others = changed(&self.inodes).filter(|ino| !self.erased.contains(ino));
         others.chain(&self.erased)
+    }
+
+    /// Returns what the commit must recall, unless there are no directory leases.
+    fn take_recall(&mut self, tree: &Tree) -> Option<(Ticket, Changed)> {
+        let (ticket, permissions) = self.recall.take()?;
+        (!tree.directory_leases.is_empty()).then(|| (ticket, self.for_leases(permissions)))
     }
 
     fn for_leases(&self, permissions: bool) -> Changed {

@@ -79,7 +79,7 @@ impl Writer {
 }
 
 /// Starts a node where another was.
-fn start_again(home: &Home, address: &str) -> Process {
+pub(super) fn start_again(home: &Home, address: &str) -> Process {
     let process = home.launch_at(address, &[]);
     let listens = |line: &str| line.trim().starts_with("listening on ").then_some(());
     process.wait_for_line("where it listens", WAIT_MAX, listens);

@@ -37,12 +37,18 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// As [`readdir`](Self::readdir).
+    /// As [`readdir`](Self::readdir), and any error from the metastore.
     pub async fn lease_directory(&self, dir: Ino) -> Result<Option<LeasedDirectory>> {
         let (path, chain) = self.caller.permit_inode(Action::Stat, dir).await?;
         let (tree, above) = (&self.caller.tree, &chain[..chain.len() - 1]);
-        let is_granted = self.may_lease(&[Action::Stat], &path, &chain).await?
-            && tree.directory_leases.cover(self.context(), &[dir.0], above)
+        if !self.may_lease(&[Action::Stat], &path, &chain).await? {
+            return Ok(None);
+        }
+        let now = tree.clock.now();
+        tree.directory_leases
+            .announce(&*tree.metastore, now)
+            .await?;
+        let is_granted = tree.directory_leases.cover(self.context(), &[dir.0], above)
             // A subtree lease may have been granted since this request began.
             && tree.subtree_leases.in_the_way(self.context(), &chain, &[]).is_empty();
         if !is_granted {
@@ -115,9 +121,14 @@ impl Session {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future ends all leases of the caller.
+    /// Dropping the future keeps the caller's leases.
     pub async fn await_recall(&self, confirmed: u64) -> Result<Recall> {
         let leases = &self.caller.tree.directory_leases;
         leases.await_recall(self.context(), confirmed).await
+    }
+
+    /// Ends the caller's directory leases, so that no change waits for it.
+    pub fn release_directory_leases(&self) {
+        self.caller.tree.directory_leases.release(self.context());
     }
 }
