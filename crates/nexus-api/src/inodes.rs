@@ -21,6 +21,22 @@ pub struct InodeAttributes {
     pub size: Option<u64>,
 }
 
+impl InodeAttributes {
+    /// Returns one change that has the effect of `earlier` and then of this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after(self, earlier: Self) -> Self {
+        Self {
+            mode: self.mode.or(earlier.mode),
+            uid: self.uid.or(earlier.uid),
+            gid: self.gid.or(earlier.gid),
+            accessed: self.accessed.or(earlier.accessed),
+            modified: self.modified.or(earlier.modified),
+            size: self.size.or(earlier.size),
+        }
+    }
+}
+
 /// The precondition for setting a metadata key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum KeyPresence {

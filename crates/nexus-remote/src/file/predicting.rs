@@ -68,16 +68,8 @@ impl OpenFile {
             return None;
         }
         let earlier = state.deferred.map(|(set, _)| set).unwrap_or_default();
-        let all = SetAttributes {
-            mode: set.mode.or(earlier.mode),
-            uid: set.uid.or(earlier.uid),
-            gid: set.gid.or(earlier.gid),
-            accessed: set.accessed.or(earlier.accessed),
-            modified: set.modified.or(earlier.modified),
-            size: None,
-        };
         let now = state.times.as_ref()?.clock.now();
-        state.deferred = Some((all, now));
+        state.deferred = Some((set.after(earlier), now));
         Some(before.with_attributes(&set, now))
     }
 

@@ -71,15 +71,7 @@ impl OpenFile {
             return Ok(None);
         }
         let earlier = state.attributes.map(|(set, _)| set).unwrap_or_default();
-        let all = SetAttributes {
-            mode: set.mode.or(earlier.mode),
-            uid: set.uid.or(earlier.uid),
-            gid: set.gid.or(earlier.gid),
-            accessed: set.accessed.or(earlier.accessed),
-            modified: set.modified.or(earlier.modified),
-            size: None,
-        };
-        state.attributes = Some((all, now));
+        state.attributes = Some((set.after(earlier), now));
         Ok(Some(before.with_attributes(&set, now)))
     }
 
