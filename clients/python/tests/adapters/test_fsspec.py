@@ -1,9 +1,11 @@
 """fsspec's own suite, the guarantees that it does not cover, and the libraries that use `nexus://`."""
 
 import asyncio
+import os
 import pickle
 import posixpath
 import random
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
@@ -339,3 +341,22 @@ def test_a_pickle_keeps_the_session_of_its_block(fs, nx, root, in_thread):
         copy.touch(f"{root}/{number}")
     nx.undo(session=root.name)
     assert fs.find(root) == [f"{root}/2", f"{root}/3"]
+
+
+def test_a_named_pipe_is_kept_or_left_out_with_a_warning(fs, nx, root, tmp_path):
+    point = tmp_path / "mount"
+    point.mkdir()
+    fs.touch(f"{root}/from/empty")
+    subprocess.run(["nexus", "mount", "--daemon", point], check=True)
+    try:
+        os.mkfifo(f"{point}{root}/from/pipe")
+    finally:
+        subprocess.run(["nexus", "umount", point], check=True)
+    with pytest.warns(UserWarning, match="from/pipe was left out"):
+        fs.get(f"{root}/from", str(tmp_path / "got"), recursive=True)
+    assert os.listdir(tmp_path / "got") == ["empty"]
+    with pytest.warns(UserWarning, match="from/pipe was left out"), fs.transaction:
+        fs.copy(f"{root}/from", f"{root}/staged", recursive=True)
+    assert fs.find(f"{root}/staged") == [f"{root}/staged/empty"]
+    fs.copy(f"{root}/from", f"{root}/kept", recursive=True)
+    assert nx.stat(f"{root}/kept/pipe").special == "pipe"

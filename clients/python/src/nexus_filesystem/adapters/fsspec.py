@@ -9,6 +9,7 @@ import posixpath
 import re
 import shutil
 import sys
+import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -236,11 +237,14 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
     ) -> None:
         """Downloads in one request, instead of one for each block."""
         if options or outfile is not None or not isinstance(lpath, str | os.PathLike):
-            super().get_file(rpath, lpath, callback, outfile, **options)
+            if not self._skips(rpath):
+                super().get_file(rpath, lpath, callback, outfile, **options)
             return
         path, at = self._locate(rpath)
         try:
             with self.client.path(path).at(at).open("rb") as source:
+                if not source.size and self._skips(rpath):
+                    return
                 os.makedirs(os.path.dirname(lpath) or ".", exist_ok=True)
                 callback.set_size(source.size)
                 with open(lpath, "wb") as target:
@@ -273,12 +277,13 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         source, at = self._locate(path1)
         kind = self.client.stat(source, at=at, no_follow=True).kind
         if kind == "file" and at is None and not self._intrans:
-            self.client.copy(source, self._writable(path2), replace="allow", parents=True)
+            for warning in self.client.copy(source, self._writable(path2), replace="allow", parents=True).warnings:
+                warnings.warn(warning, stacklevel=2)
         elif kind == "directory" or self.isdir(path1):
             self.makedirs(path2, exist_ok=True)
-        else:
+        elif not self._skips(path1):
             with self.open(path2, "wb") as target:
-                self.get_file(path1, outfile=target)
+                super().get_file(path1, outfile=target)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         """Renames in one commit, so files keep their history. It does not merge directories."""
@@ -416,6 +421,12 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             if at is not None and ("path" not in error.context or "oldest_readable" in error.context):
                 raise errors.InvalidArgumentError(error.message, error.context) from error
             raise
+
+    def _skips(self, name: str) -> bool:
+        """Warns and returns true for a named pipe or socket, whose copy would be an empty file."""
+        if special := self._stat(name).special:
+            warnings.warn(f"{_name(name)} was left out, because it is a {special}; use `nexus cp`", stacklevel=3)
+        return special is not None
 
     def _kind(self, name: str) -> str | None:
         with unless_missing():
