@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::proposal_paths::fork_path;
-use nexus_api::{MakeFork, Merge, ask};
+use nexus_api::{MakeFork, ask};
 use nexus_fs::{At, Ino};
 use nexus_kernel::{Kind, Result};
 use nexus_macros::compile_once;
@@ -19,7 +19,6 @@ use nexus_services::task::run_to_completion;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-use crate::mounts::router::Router;
 use crate::site::Site;
 use crate::transport::calls::Call;
 use crate::transport::messages::ForkCall;
@@ -167,16 +166,8 @@ impl Site {
 
     /// Returns whether a proposal has nothing to merge.
     pub(crate) async fn proposal_is_empty(&self, id: &str) -> Result<bool> {
-        if self.top_of_fork(&fork_path(id)).await?.is_none() {
-            return Ok(true);
-        }
-        let (router, system) = (Router::new(Arc::new(self.clone())), Context::system());
-        let merge = ask!(Merge {
-            fork: fork_path(id),
-            dry_run: true
-        });
-        match router.call(&system, merge).await {
-            Ok(plan) => Ok(plan.changes.is_empty() && plan.conflicts.is_empty()),
+        match Box::pin(self.survey(&Context::system(), id)).await {
+            Ok(survey) => Ok(survey.is_empty()),
             Err(error) if error.kind() == Kind::LimitExceeded => Ok(false),
             Err(error) => Err(error),
         }

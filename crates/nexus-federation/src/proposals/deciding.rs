@@ -96,9 +96,9 @@ impl Site {
             ));
         }
         let _turn = self.take_turn(&who, &it.id).await?;
-        let files = self.to_decide(&who, &it.id).await?.files;
-        let paths = self.survey(&Context::system(), &it.id).await?.paths;
-        let decision = self.decision(&who, ProposalVerdict::Returned, comment, files);
+        let seen = self.to_decide(&who, &it.id).await?;
+        let paths = self.with_hidden(&it.id, &seen).await?.paths;
+        let decision = self.decision(&who, ProposalVerdict::Returned, comment, seen.files);
         self.conclude(&who, &it.id, decision, paths).await
     }
 
@@ -251,7 +251,7 @@ impl Site {
             (_, state) => state,
         };
         if !decision.is_final() {
-            review.version = self.survey(&Context::system(), id).await?.version;
+            review.version = self.with_hidden(id, &left).await?.version;
         }
         review.enter(state, decision.time);
         let shown = decision.to_api();

@@ -4,7 +4,6 @@
 use std::ops::Bound;
 
 use nexus_api::path::shown;
-use nexus_api::proposal_paths::fork_path;
 use nexus_api::{
     AcceptProposal, ListProposals, Proposal, ProposalPage, ProposalReview, ProposalState,
     ProposalVerdict, ReviewMerge, ReviewProposal, ask,
@@ -161,11 +160,6 @@ impl Site {
     }
 
     async fn waiting_for(&self, who: &Context, id: &str) -> Result<Option<Survey>> {
-        if self.state.proposals.records.get(id).is_none()
-            || self.is_unchanged(&fork_path(id)).await?
-        {
-            return Ok(None);
-        }
         let survey = self.survey(who, id).await?;
         let allowed = self.first_path(who, &survey, true).await?;
         Ok(allowed.map(|_| survey))
@@ -241,7 +235,7 @@ impl Site {
             since: since.map_or_else(|| self.state.clock.now(), Timestamp),
             files: survey.files,
             hidden: survey.hidden,
-            conflicts: survey.conflicts,
+            conflicts: survey.in_conflict.len() as u64,
             version: survey.version.clone(),
             warnings,
             decisions,

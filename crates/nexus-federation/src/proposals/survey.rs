@@ -15,11 +15,10 @@ use crate::mounts::router::Router;
 use crate::site::Site;
 
 /// The changes of a proposal, as one caller sees them.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Survey {
     pub files: u64,
     pub hidden: u64,
-    pub conflicts: u64,
     /// A hash of the changes that the caller may read.
     pub version: String,
     pub paths: Vec<ChangedPath>,
@@ -34,7 +33,6 @@ impl Survey {
 
     fn add(&mut self, entry: MergeEntry) {
         self.files += 1;
-        self.conflicts += u64::from(!entry.conflicts.is_empty());
         if !entry.conflicts.is_empty() {
             self.in_conflict.push(entry.path.clone());
         }
@@ -60,7 +58,9 @@ impl Site {
 
     pub(super) async fn survey(&self, who: &Context, id: &str) -> Result<Survey> {
         let (mut survey, mut hash, mut cursor) = (Survey::default(), blake3::Hasher::new(), None);
-        if self.state.proposals.records.get(id).is_none() {
+        if self.state.proposals.records.get(id).is_none()
+            || self.is_unchanged(&fork_path(id)).await?
+        {
             return Ok(survey);
         }
         loop {
@@ -80,6 +80,14 @@ impl Site {
                 survey.version = hash.finalize().to_hex()[..32].to_owned();
                 return Ok(survey);
             }
+        }
+    }
+
+    /// Returns all changes of a proposal, given those that a caller has just seen.
+    pub(super) async fn with_hidden(&self, id: &str, seen: &Survey) -> Result<Survey> {
+        match seen.hidden {
+            0 => Ok(seen.clone()),
+            _ => self.survey(&Context::system(), id).await,
         }
     }
 

@@ -258,7 +258,7 @@ async fn the_reviewer_of_a_private_fork_sees_and_merges_only_what_is_theirs() {
         diffs: true
     });
     assert!(user.review_merge(&request).await.is_err());
-    let seen = user.review_private_fork(&request).await.unwrap();
+    let (seen, _) = user.review_without_mounts(&request, true).await.unwrap();
     assert_eq!(
         (listed(&seen), seen.hidden),
         (vec!["added /team/a".to_owned()], 1)
@@ -266,17 +266,28 @@ async fn the_reviewer_of_a_private_fork_sees_and_merges_only_what_is_theirs() {
     assert!(!format!("{seen:?}").contains("secret"));
     let mut merge = ask!(Merge { fork: request.fork });
     assert_eq!(
-        user.merge_private_fork(&merge).await.unwrap_err().kind(),
+        user.merge_without_mounts(&merge, true)
+            .await
+            .unwrap_err()
+            .kind(),
         Kind::InvalidArgument
     );
     merge.reviewed = Some(seen.token.clone());
     assert_eq!(
-        user.merge_private_fork(&merge).await.unwrap_err().kind(),
+        user.merge_without_mounts(&merge, true)
+            .await
+            .unwrap_err()
+            .kind(),
         Kind::PermissionDenied
     );
     merge.only = Some(vec![as_reviewed(&seen.entries[0])]);
     assert!(user.merge_requested(&merge).await.is_err());
-    assert!(user.merge_private_fork(&merge).await.unwrap().applied);
+    assert!(
+        user.merge_without_mounts(&merge, true)
+            .await
+            .unwrap()
+            .applied
+    );
     assert_eq!(text(&user, "/team/a").await, "ours\n");
     assert!(!system.exists("/secret", At::Latest).await.unwrap());
 }

@@ -13,7 +13,7 @@ use super::places::{DirectoryRef, Location, TargetDirectories, name_in_fork, pat
 use super::plan::Plan;
 use super::resolutions::Resolutions;
 use super::sides::Sides;
-use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};
+use super::{MergeChangeKind, MergeConflict, MergeConflictKind, MergeStrategy};
 use crate::history::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;
 use crate::records::{InodeRecord, unreadable};
@@ -279,6 +279,22 @@ impl Planner<'_, '_> {
         }
         let strategy = self.strategy_at(&path);
         self.plan.conflict(strategy, kind, path)
+    }
+
+    /// Records a conflict that only keeping the target resolves, whatever its kind.
+    pub(super) fn conflict_for_target(
+        &mut self,
+        kind: MergeConflictKind,
+        path: String,
+        cause: u64,
+    ) {
+        let resolved = self.strategy_at(&path) == MergeStrategy::Ours;
+        self.plan.causes.current = Some(cause);
+        self.plan.add_conflict(MergeConflict {
+            kind,
+            path,
+            resolved,
+        });
     }
 
     pub(super) fn strategy_at(&self, path: &str) -> MergeStrategy {

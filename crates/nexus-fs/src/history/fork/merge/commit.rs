@@ -36,16 +36,9 @@ impl Session {
         self.merge_without_mounts(request, false).await
     }
 
-    /// Merges what the caller has [reviewed](Self::review_private_fork) of a fork that they cannot open. Each
-    /// change of the target needs their own rights. Whoever calls this decides who may review the fork.
-    #[doc(hidden)]
-    pub async fn merge_private_fork(&self, request: &Merge) -> Result<MergeReport> {
-        let system = Session::new(&self.zone, Context::system());
-        system.check_fork_is_in_one_zone(&request.fork).await?;
-        self.merge_without_mounts(request, true).await
-    }
-
     /// Merges this zone's part of a fork, for a caller that itself merges what its mount points lead to.
+    /// With `is_private`, the caller has [reviewed](Self::review_without_mounts) a fork that they cannot open.
+    /// Each change of the target still needs their own rights.
     #[doc(hidden)]
     pub async fn merge_without_mounts(
         &self,

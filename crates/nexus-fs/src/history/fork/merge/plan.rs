@@ -122,12 +122,7 @@ impl Plan {
             planner.conflict(MergeConflictKind::Removed, path);
         }
         for (path, cause) in databases.into_iter().chain(repositories) {
-            planner.plan.causes.current = Some(cause);
-            // Only keeping the target resolves this, as for a conflict of names.
-            planner.conflict(MergeConflictKind::Kind, path);
-            if let Some(conflict) = planner.plan.conflicts.last_mut() {
-                conflict.kind = MergeConflictKind::Content;
-            }
+            planner.conflict_for_target(MergeConflictKind::Content, path, cause);
         }
         for change in of_kind(&differences, TreeChangeKind::Added) {
             planner.tx.caller.check_may_continue()?;
@@ -181,7 +176,7 @@ impl Plan {
             .extend(cause.map(|cause| (cause, ino)));
     }
 
-    fn add_conflict(&mut self, conflict: MergeConflict) {
+    pub(super) fn add_conflict(&mut self, conflict: MergeConflict) {
         if let Some(cause) = self.causes.current {
             self.causes.of_conflicts.insert(self.conflicts.len(), cause);
         }

@@ -84,12 +84,8 @@ impl Planner<'_, '_> {
     }
 
     pub(super) fn refuse_restricted(&mut self, restricted: Restricted) {
-        self.plan.causes.current = Some(restricted.cause);
-        // Only keeping the target resolves this, as for a conflict of names.
-        self.conflict(MergeConflictKind::Kind, restricted.path.clone());
-        if let Some(conflict) = self.plan.conflicts.last_mut() {
-            conflict.kind = MergeConflictKind::Removed;
-        }
+        let path = restricted.path.clone();
+        self.conflict_for_target(MergeConflictKind::Removed, path, restricted.cause);
         self.plan.restricted.push(restricted);
     }
 }

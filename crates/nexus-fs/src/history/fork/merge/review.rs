@@ -43,16 +43,9 @@ impl Session {
         Ok(self.review_without_mounts(request, false).await?.0)
     }
 
-    /// Reviews a fork that the caller cannot open, and lists only the entries that they may read in the
-    /// target. Whoever calls this decides who may review the fork.
-    #[doc(hidden)]
-    pub async fn review_private_fork(&self, request: &ReviewMerge) -> Result<MergeReview> {
-        let system = Session::new(&self.zone, Context::system());
-        system.check_fork_is_in_one_zone(&request.fork).await?;
-        Ok(self.review_without_mounts(request, true).await?.0)
-    }
-
     /// Reviews this zone's part of a fork. Also returns the old and the new path of each moved directory.
+    /// With `is_private`, the caller need not be able to open the fork, and gets only the entries that they may
+    /// read in the target. Whoever sets it decides who may review the fork.
     #[doc(hidden)]
     pub async fn review_without_mounts(
         &self,
