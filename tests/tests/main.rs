@@ -42,6 +42,7 @@ mod observing;
 mod pages;
 mod people;
 mod proposal_advice;
+mod proposal_outcomes;
 mod proposal_refusals;
 mod proposed_history;
 mod proposed_objects;

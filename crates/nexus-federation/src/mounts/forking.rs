@@ -294,6 +294,12 @@ impl Site {
         mut request: Merge,
         is_private: bool,
     ) -> Result<MergeReport> {
+        let system = self.state.files(&Context::system());
+        if system.mounts_to_fork(&request.fork).await?.is_empty() {
+            let files = self.state.files(who);
+            let report = files.merge_without_mounts(&request, is_private).await?;
+            return Ok(report.into());
+        }
         if !who.fences.is_empty() {
             return Err(Error::unsupported(
                 "a lock fences only changes in its own zone, and this fork has files in several; merge \
@@ -311,9 +317,7 @@ impl Site {
             self.merge_each_zone(who, dry(&request), true, is_private)
                 .await?;
         }
-        let hint = "some zones may have been merged; merge again for the rest";
-        let merged = self.merge_each_zone(who, request, false, is_private).await;
-        merged.map_err(|error| error.with("hint", hint).outcome_unknown())
+        self.merge_each_zone(who, request, false, is_private).await
     }
 
     /// Merges the subforks first, because the fork may move their targets. With `keeps_roles`, a dry run
@@ -330,24 +334,23 @@ impl Site {
             true => self.moves_of(who, &request, &subforks, is_private).await?,
             false => Vec::new(),
         };
-        let mut parts = Vec::new();
+        let mut parts: Vec<MergeReport> = Vec::new();
         for part in &subforks {
             let mut there = part.take_request(&mut request);
             there.only = selection_in(part, &moves, &mut request.only)?;
-            parts.push(
-                self.merge_subfork(who, part, there, keeps_roles, is_private)
-                    .await?,
-            );
+            let merged = self
+                .merge_subfork(who, part, there, keeps_roles, is_private)
+                .await;
+            let merged = merged.map_err(|error| failed_after(&parts, error))?;
+            parts.push(merged);
         }
         let files = self.state.files(who);
-        let mut report: MergeReport = files
-            .merge_without_mounts(&request, is_private)
-            .await?
-            .into();
+        let merged = files.merge_without_mounts(&request, is_private).await;
+        let mut report: MergeReport = merged.map_err(|error| failed_after(&parts, error))?.into();
         if !(request.dry_run || report.applied) {
-            return Err(Error::conflict(
-                "another writer caused a conflict during the merge",
-            ));
+            let error =
+                Error::conflict("another writer caused a conflict during the merge; try again");
+            return Err(failed_after(&parts, error));
         }
         if keeps_roles {
             self.check_keeps_roles(&report).await?;
@@ -531,6 +534,15 @@ impl Site {
 
 fn is_empty(report: &MergeReport) -> bool {
     report.changes.is_empty() && report.conflicts.is_empty() && report.backups.is_empty()
+}
+
+/// Adds to the error of one zone that others have already committed their parts of the merge, if any has.
+fn failed_after(parts: &[MergeReport], error: Error) -> Error {
+    if !parts.iter().any(|it| it.applied && !is_empty(it)) {
+        return error;
+    }
+    let hint = "this concerns one zone, and others have been merged; merge again for the rest";
+    error.with("hint", hint).outcome_unknown()
 }
 
 /// Returns the paths of the target that the fork has removed, even if a conflict keeps them.

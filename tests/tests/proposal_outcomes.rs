@@ -1,0 +1,62 @@
+//! Tests what a refused acceptance says, and when a proposal is closed.
+
+use nexus_tests::{Cli, Home};
+
+use crate::proposing::proposing_key;
+use crate::sharing::ok;
+
+#[track_caller]
+fn all(cli: &Cli, script: &str) {
+    for line in script.split("; ") {
+        ok(cli, line);
+    }
+}
+
+fn id_of(secret: &str) -> &str {
+    secret.split('-').nth(1).expect("a key has an id")
+}
+
+#[test]
+fn a_refusal_speaks_of_other_zones_only_if_one_was_merged() {
+    for (splits, work, expected) in [
+        ("sync", "write /co/f two", "one"),
+        ("zones split /co", "ls /co", "one"),
+        ("zones split /co", "write /co/f two", "two"),
+    ] {
+        let home = Home::new();
+        let node = home.start();
+        let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+        let (agent, id) = (node.cli_with(&secret), id_of(&secret));
+        all(&admin, "mkdir /small; quotas set /small --bytes 10");
+        all(&admin, &format!("write -p /co/f one; {splits}"));
+        all(&agent, &format!("write /small/a 123456; {work}"));
+        all(
+            &admin,
+            &format!("write /small/b 123456; proposals show {id}"),
+        );
+        let said = admin.fails(["proposals", "accept", id]);
+        assert!(said.contains("quota"), "{said}");
+        assert_eq!(ok(&admin, "cat /co/f"), expected);
+        for words in ["have been merged", "may have been applied"] {
+            assert_eq!(said.contains(words), expected == "two", "{said}");
+        }
+    }
+}
+
+#[test]
+fn a_proposal_in_one_zone_can_remove_a_restricted_directory_beside_other_changes() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+    let (agent, id) = (node.cli_with(&secret), id_of(&secret));
+    all(
+        &admin,
+        "write -p /hr/pay one; restrict /hr; share /hr --with agent:coder --as owner",
+    );
+    all(&agent, "rm -r /hr; write /new x");
+    all(
+        &admin,
+        &format!("proposals show {id}; proposals accept {id}"),
+    );
+    assert_eq!(ok(&admin, "ls /"), "new");
+}
