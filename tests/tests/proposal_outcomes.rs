@@ -60,3 +60,34 @@ fn a_proposal_in_one_zone_can_remove_a_restricted_directory_beside_other_changes
     );
     assert_eq!(ok(&admin, "ls /"), "new");
 }
+
+/// A split first closes proposals as the periodic sweep does, and then names those that are still open.
+#[test]
+fn an_empty_proposal_is_closed_with_its_key_and_one_with_changes_is_not() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    ok(&admin, "write -p /co/f one");
+    let secrets = ["gone", "waiting", "idle"].map(|name| proposing_key(&node, name));
+    for secret in &secrets {
+        ok(&node.cli_with(secret), "write /draft new");
+    }
+    let [gone, waiting, idle] = secrets.each_ref().map(|it| id_of(it));
+    all(
+        &admin,
+        &format!("proposals reject {gone} --force; proposals reject {idle} --force"),
+    );
+    all(
+        &admin,
+        &format!("keys revoke {gone}; keys revoke {waiting}"),
+    );
+    let split = admin.run(["zones", "split", "/co"]);
+    let said = String::from_utf8_lossy(&split.stderr);
+    let are_open = [gone, waiting, idle].map(|id| said.contains(id));
+    assert_eq!(are_open, [false, true, true], "{said}");
+    all(
+        &admin,
+        &format!("proposals show {waiting}; proposals accept {waiting}"),
+    );
+    assert_eq!(ok(&admin, "cat /draft"), "new");
+}

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::proposal_paths::fork_path;
-use nexus_api::{MakeFork, ask};
+use nexus_api::{MakeFork, ProposalState, ask};
 use nexus_fs::{At, Ino};
 use nexus_kernel::{Kind, Result};
 use nexus_macros::compile_once;
@@ -181,7 +181,16 @@ impl Site {
         }
     }
 
-    /// Closes the empty proposals that have had no request for so long.
+    /// Returns whether a proposal's key has ended, and no change is known to wait in it.
+    async fn is_abandoned(&self, id: &str) -> Result<bool> {
+        let review = self.state.proposals.reviews.get(id);
+        if review.is_some_and(|it| it.event.state != ProposalState::Empty) {
+            return Ok(false);
+        }
+        Ok(self.end_of_key(id).await?.is_some())
+    }
+
+    /// Closes the empty proposals that have had no request for so long, or whose keys have ended.
     pub(crate) async fn close_idle_proposals(&self, idle: Duration) -> Result<()> {
         let (state, system) = (&self.state, Context::system());
         if state.is_read_only {
@@ -191,11 +200,16 @@ impl Site {
         for id in records.keys() {
             let _turn = self.hold_proposal(id).await;
             let live = state.proposals.live(id);
-            if !live.retire(idle) {
+            let is_abandoned = self.is_abandoned(id).await?;
+            if !live.retire(if is_abandoned { Duration::ZERO } else { idle }) {
                 continue;
             }
             // One that stays open is not examined again at each sweep.
             live.touch();
+            // A change that began before the key ended must not be removed with the fork.
+            let Ok(_paused) = self.pause_author(id).await else {
+                continue;
+            };
             if self.proposal_is_empty(id).await? {
                 state.remove_fork(&fork_path(id)).await?;
                 state.proposals.records.remove(&system, id).await?;

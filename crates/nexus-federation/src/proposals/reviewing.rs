@@ -272,6 +272,18 @@ impl Site {
 
     /// Returns a warning if the proposing key no longer works.
     pub(super) async fn key_warning(&self, id: &str) -> Result<Option<&'static str>> {
+        if let Some(warning) = self.end_of_key(id).await? {
+            return Ok(Some(warning));
+        }
+        let key = Voucher::Key(id.to_owned());
+        let people = self.node.people();
+        let is_refused = people.is_ok_and(|people| people.bearer(&key).is_none());
+        Ok(is_refused
+            .then_some("The author, or the holder of its rights, was suspended or removed."))
+    }
+
+    /// Says so if a key, or one that it was delegated from, was deleted or revoked or has expired.
+    pub(super) async fn end_of_key(&self, id: &str) -> Result<Option<&'static str>> {
         let (system, now) = (Context::system(), self.state.clock.now());
         let mut next = Some(id.to_owned());
         while let Some(id) = next {
@@ -286,10 +298,6 @@ impl Site {
                 Some(key) => next = key.delegated_by,
             }
         }
-        let key = Voucher::Key(id.to_owned());
-        let people = self.node.people();
-        let is_refused = people.is_ok_and(|people| people.bearer(&key).is_none());
-        Ok(is_refused
-            .then_some("The author, or the holder of its rights, was suspended or removed."))
+        Ok(None)
     }
 }
