@@ -91,3 +91,25 @@ fn an_empty_proposal_is_closed_with_its_key_and_one_with_changes_is_not() {
     );
     assert_eq!(ok(&admin, "cat /draft"), "new");
 }
+
+#[test]
+fn theirs_is_suggested_only_where_it_resolves_the_conflicts() {
+    for (restriction, can_win) in [("sync", true), ("restrict /p/hr", false)] {
+        let home = Home::new();
+        let node = home.start();
+        let admin = node.cli();
+        all(&admin, &format!("write -p /p/hr/pay one; {restriction}"));
+        all(&admin, "fork /p /f; write /f/hr/pay two");
+        let secret = ok(&admin, "delegate agent:coder propose /p");
+        ok(&node.cli_with(&secret), "write /p/hr/pay two");
+        ok(&admin, "rm -r /p/hr");
+        let shown = admin.run(["proposals", "show", id_of(&secret)]).stderr;
+        for said in [shown, admin.run(["merge", "/f"]).stdout] {
+            let said = String::from_utf8_lossy(&said);
+            assert_eq!(said.contains("--strategy theirs"), can_win, "{said}");
+            assert_eq!(said.contains("cannot win"), !can_win, "{said}");
+        }
+        let merged = admin.run(["merge", "/f", "--strategy", "theirs"]);
+        assert_eq!(merged.status.success(), can_win);
+    }
+}

@@ -225,7 +225,7 @@ impl Chosen {
         }
         app.out.flush()?;
         if page.review.unresolved > 0 {
-            note("add `--strategy theirs` to see the proposal's side of the conflicts");
+            note(self.advice_on_conflicts(client).await);
         }
         if let Err(error) = seen.remember(&self.id, &self.paths) {
             warn(&error.to_string());
@@ -236,6 +236,22 @@ impl Chosen {
             ));
         }
         Ok(())
+    }
+
+    /// The kind of a conflict does not tell whether the proposal can win it, so this asks the node.
+    async fn advice_on_conflicts(&self, client: &Client) -> &'static str {
+        let request = ask!(ReviewProposal {
+            id: self.id.clone(),
+            strategy: MergeStrategy::Theirs,
+            limit: Some(1)
+        });
+        match client.call(request).await {
+            Ok(page) if page.review.unresolved > 0 => {
+                "the proposal cannot win all of its conflicts; keep the shared tree's side with \
+                 `--strategy ours`, accept other paths, or send it back"
+            }
+            _ => "add `--strategy theirs` to see the proposal's side of the conflicts",
+        }
     }
 
     fn reviewed_as(&self, token: String) -> AcceptProposal {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use nexus_api::{ForkUpdate, MakeFork, ReviewMerge, SelectedEntry, UpdateFork, ask};
-use nexus_client::{At, MergeReport, MergeStrategy, NewWorkspace, Result, Workspace};
+use nexus_client::{At, Client, MergeReport, MergeStrategy, NewWorkspace, Result, Workspace};
 
 use crate::app::App;
 use crate::exit::Exit;
@@ -335,18 +335,32 @@ impl Merge {
                 durability: self.durability.into(),
             })
         };
-        let report = client.call(request).await?;
-        show_merge(app, &report, ["--strategy ours", "--strategy theirs"])
+        let flags = ["--strategy ours", "--strategy theirs"];
+        merge_and_show(app, &client, request, flags).await
     }
 }
 
-/// Prints the report, and sets the exit status if conflicts remain.
-pub(super) fn show_merge(app: &mut App, report: &MergeReport, flags: [&str; 2]) -> Result<()> {
-    if report.conflicts.iter().any(|conflict| !conflict.resolved) {
+/// Merges, prints the report, and sets the exit status if conflicts remain.
+pub(super) async fn merge_and_show(
+    app: &mut App,
+    client: &Client,
+    mut request: nexus_api::Merge,
+    flags: [&str; 2],
+) -> Result<()> {
+    let report: MergeReport = client.call(request.clone()).await?;
+    let mut can_win = true;
+    if is_stuck(&report) {
         app.exit = Exit::Conflict;
+        // The kind of a conflict does not tell whether the fork can win it.
+        (request.strategy, request.reviewed, request.dry_run) = (MergeStrategy::Theirs, None, true);
+        can_win = client.call(request).await.is_ok_and(|it| !is_stuck(&it));
     }
     app.out
-        .show_value(report, |style| whole(report, style, flags))
+        .show_value(&report, |style| whole(&report, style, flags, can_win))
+}
+
+fn is_stuck(report: &MergeReport) -> bool {
+    report.conflicts.iter().any(|conflict| !conflict.resolved)
 }
 
 /// Says what the two sides did in a kind of conflict.
@@ -364,8 +378,9 @@ fn explanation(kind: &str) -> &'static str {
     }
 }
 
-/// Formats a merge report. `ours` and `theirs` are the options that choose a side, for the hint.
-fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2]) -> String {
+/// Formats a merge report. `ours` and `theirs` are the options that choose a side, for the hint,
+/// and `can_win` is whether `theirs` would resolve every conflict.
+fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2], can_win: bool) -> String {
     let mut lines = Vec::new();
     for change in &report.changes {
         let from = change.old_path.as_deref().map(format::printable);
@@ -388,20 +403,15 @@ fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2]) -> Strin
         ));
     }
     let into = format::printable(&report.into);
-    let stuck = report.conflicts.iter().any(|conflict| !conflict.resolved);
-    let needs_target = report
-        .conflicts
-        .iter()
-        .any(|conflict| !conflict.resolved && matches!(&*conflict.kind, "renamed" | "kind"));
     lines.push(match (report.revision, report.applied) {
         (Some(revision), _) => format!("merged into {into} in r{revision}"),
         (None, true) if !report.changes.is_empty() => format!("merged into {into}"),
         (None, true) => format!("{into} is already up to date with what changed in the fork after r{}", report.base),
-        (None, false) if needs_target => format!(
-            "nothing was merged; the fork cannot win a conflict of names or file types, so change \
+        (None, false) if !can_win => format!(
+            "nothing was merged; the fork cannot win all of these conflicts, so change \
              one side, or keep the target's side of every conflict with {ours}"
         ),
-        (None, false) if stuck => {
+        (None, false) if is_stuck(report) => {
             format!("nothing was merged; resolve the conflicts with {ours} or {theirs}, or change one side")
         }
         (None, false) => "nothing was merged yet: this was a dry run".to_owned(),

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use nexus_api::{Merge, ask};
 use nexus_client::{
-    At, Client, Durability, Error, ForkOptions, Kind, MergeOptions, MergeStrategy, RemoveOptions,
-    Result, TreeChange, TreeDiffQuery,
+    At, Client, Durability, Error, ForkOptions, Kind, MergeStrategy, RemoveOptions, Result,
+    TreeChange, TreeDiffQuery,
 };
 use nexus_remote::RemoteVolume;
 use nexus_run::{
@@ -225,18 +226,13 @@ pub(super) async fn merge(app: &mut App, fork: &Fork, options: &KeepOptions) -> 
         OnConflict::Skip => MergeStrategy::Ours,
         OnConflict::Overwrite => MergeStrategy::Theirs,
     };
-    let report = client(app, fork)
-        .await?
-        .merge(
-            &fork.path,
-            MergeOptions {
-                strategy,
-                dry_run: options.dry_run,
-                ..MergeOptions::default()
-            },
-        )
-        .await?;
-    workspace::show_merge(app, &report, ["--skip-conflicts", "--force"])
+    let request = ask!(Merge {
+        fork: fork.path.clone(),
+        strategy,
+        dry_run: options.dry_run
+    });
+    let client = client(app, fork).await?;
+    workspace::merge_and_show(app, &client, request, ["--skip-conflicts", "--force"]).await
 }
 
 pub(super) async fn remove(app: &mut App, runs: &Runs, name: &str, fork: &Fork) -> Result<()> {
