@@ -59,7 +59,7 @@ impl Site {
     pub(super) async fn survey(&self, who: &Context, id: &str) -> Result<Survey> {
         let (mut survey, mut hash, mut cursor) = (Survey::default(), blake3::Hasher::new(), None);
         if self.state.proposals.records.get(id).is_none()
-            || self.is_unchanged(&fork_path(id)).await?
+            || Box::pin(self.is_unchanged(&fork_path(id))).await?
         {
             return Ok(survey);
         }
@@ -87,7 +87,7 @@ impl Site {
     pub(super) async fn with_hidden(&self, id: &str, seen: &Survey) -> Result<Survey> {
         match seen.hidden {
             0 => Ok(seen.clone()),
-            _ => self.survey(&Context::system(), id).await,
+            _ => Box::pin(self.survey(&Context::system(), id)).await,
         }
     }
 
