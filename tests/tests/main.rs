@@ -29,6 +29,7 @@ mod harness;
 mod housekeeping;
 mod idle_zones;
 mod instinct;
+mod interrupted_decisions;
 mod keeping;
 mod knowledge;
 mod lasting_damage;

@@ -27,6 +27,8 @@ pub(crate) struct Interest<'a> {
 #[derive(Deserialize)]
 struct Row {
     event: ProposalEvent,
+    #[serde(default)]
+    is_silent: bool,
 }
 
 impl Interest<'_> {
@@ -108,7 +110,8 @@ async fn stored(context: &ZoneContext, record: &Record) -> Result<Option<(String
     };
     match rows.get_at(&row.name, record.revision).await? {
         Some(found) if found.revision == record.revision => {
-            Ok(Some((row.name.clone(), decode::<Row>(&found.value)?.event)))
+            let Row { event, is_silent } = decode::<Row>(&found.value)?;
+            Ok((!is_silent).then(|| (row.name.clone(), event)))
         }
         _ => Ok(None),
     }

@@ -2,7 +2,8 @@
 //!
 //! This module opens and closes them. `serving` leads a key's requests into its fork, and `following`
 //! keeps that fork up to date. `waiting`, `reviewing` and `deciding` are the stages of its review, for
-//! which `survey` finds the changes and `records` stores the outcome. `state` holds the data of all of them.
+//! which `survey` finds the changes and `records` stores the outcome. `pending` carries a decision through
+//! a failure. `state` holds the data of all of them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ mod borders;
 mod deciding;
 mod following;
 mod git_refs;
+mod pending;
 mod records;
 mod review;
 mod reviewing;
@@ -89,7 +91,7 @@ impl Site {
     async fn open_proposal(&self, who: &Context, id: &str) -> Result<Option<Ino>> {
         let (state, system, path) = (&self.state, Context::system(), fork_path(id));
         let live = state.proposals.live(id);
-        let _turn = self.hold_proposal(id).await;
+        let _turn = self.hold_recovered(id).await?;
         let is_recorded = state.proposals.records.get(id).is_some();
         let mut top = self.top_of_fork(&path).await?;
         if !is_recorded && top.take().is_some() {
@@ -140,6 +142,12 @@ impl Site {
         Ok(())
     }
 
+    /// Returns the zone and the id of the subfork that is mounted on an inode.
+    fn subfork_on(&self, point: Ino) -> Option<(String, String)> {
+        let subfork = self.state.mount(point.0).filter(|it| it.is_subfork())?;
+        Some((subfork.label()?, subfork.reference.clone()))
+    }
+
     /// Returns `true` only if a fork and its subforks have nothing to merge. It plans no merge, so it does not
     /// recognise every such fork.
     pub(crate) async fn is_unchanged(&self, path: &str) -> Result<bool> {
@@ -151,9 +159,7 @@ impl Site {
             return Ok(false);
         }
         for point in files.mounts_to_fork(path).await? {
-            let subfork = self.state.mount(point.ino.0).filter(|it| it.is_subfork());
-            let Some((zone, id)) = subfork.and_then(|it| Some((it.label()?, it.reference.clone())))
-            else {
+            let Some((zone, id)) = self.subfork_on(point.ino) else {
                 return Ok(false);
             };
             let call = Call::Fork(ForkCall::IsUnchanged(id));
@@ -173,7 +179,8 @@ impl Site {
         }
     }
 
-    /// Closes the empty proposals that are no longer used, which frees the history that they pin.
+    /// Finishes interrupted decisions. Closes the empty proposals that are no longer used, which frees the
+    /// history that they pin.
     pub(crate) async fn sweep_proposals(&self) {
         Box::pin(self.announce_missed()).await;
         if let Err(error) = Box::pin(self.close_idle_proposals(IDLE_MAX)).await {
@@ -198,7 +205,13 @@ impl Site {
         }
         let records = state.proposals.records.all();
         for id in records.keys() {
-            let _turn = self.hold_proposal(id).await;
+            let _turn = match self.hold_recovered(id).await {
+                Ok(turn) => turn,
+                Err(error) => {
+                    self.warn_of_pending(id, &error);
+                    continue;
+                }
+            };
             let live = state.proposals.live(id);
             let is_abandoned = self.is_abandoned(id).await?;
             if !live.retire(if is_abandoned { Duration::ZERO } else { idle }) {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::Service;
 
 /// The service whose rows have a [`ProposalEvent`] in their field `event`, and a proposal's id as
-/// their name.
+/// their name. A commit that sets the field `is_silent` sends no event.
 pub const REVIEWS: Service = Service {
     name: "reviews",
     secret: false,

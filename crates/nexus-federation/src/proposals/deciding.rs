@@ -108,7 +108,7 @@ impl Site {
         if self.state.proposals.records.get(id).is_none() {
             self.to_decide(who, id).await?;
         }
-        Ok(self.hold_proposal(id).await)
+        self.hold_recovered(id).await
     }
 
     async fn accept_changes(
@@ -124,15 +124,23 @@ impl Site {
             ));
         }
         let _turn = self.take_turn(who, id).await?;
-        let conflicts = self.to_decide(who, id).await?.in_conflict;
+        let seen = self.to_decide(who, id).await?;
+        let conflicts = seen.in_conflict;
         self.check_warning_was_shown(who, &mut it).await?;
         let contested = Box::pin(self.contested_refs(who, id, &conflicts)).await?;
         git_refs::check_can_keep(&contested, &conflicts, &it)?;
         let repacked = Box::pin(self.repack_warnings(who, &conflicts)).await?;
         let merge =
             ask!(Merge { fork: fork_path(id), ..it.{reviewed, only, strategy, resolutions} });
-        let reviewer = Self::entering(who, id);
-        let report = Box::pin(self.merge_with_subzones(&reviewer, merge, true)).await?;
+        let verdict = match is_whole {
+            true => ProposalVerdict::Accepted,
+            false => ProposalVerdict::PartlyAccepted,
+        };
+        let pending = Decision {
+            paths: seen.paths,
+            ..self.decision(who, verdict, comment.clone(), seen.files + seen.hidden)
+        };
+        let report = Box::pin(self.carry_out_acceptance(who, id, pending, merge)).await?;
         if !report.applied {
             let open = report.conflicts.iter().find(|conflict| !conflict.resolved);
             return Err(Error::conflict(
@@ -142,13 +150,7 @@ impl Site {
             .with("path", open.map_or("/", |conflict| conflict.path.as_str())));
         }
         let kept = Box::pin(self.keep_displaced(who, &contested, &report)).await;
-        if let Err(error) = self.follow_proposal(id).await {
-            tracing::warn!(zone = self.state.name, id, %error, "cannot update an accepted proposal; its next request does");
-        }
-        let verdict = match is_whole {
-            true => ProposalVerdict::Accepted,
-            false => ProposalVerdict::PartlyAccepted,
-        };
+        self.follow_proposal(id).await;
         let revision = report.revision.map(|revision| revision.0);
         let (paths, files) = merged_paths(report);
         let decision = Decision {
@@ -170,16 +172,18 @@ impl Site {
         let paused = self.pause_author(id).await?;
         let survey = self.to_reject(who, id, &it.version).await?;
         let revision = Some(self.state.files(&Context::system()).revision().await?.0);
-        // Some zones may have dropped their part when another fails.
-        let reset = self.reset_proposal(id).await;
-        reset.map_err(Error::outcome_unknown)?;
-        drop(paused);
         let decision = Decision {
             revision,
+            paths: survey.paths,
             ..self.decision(who, ProposalVerdict::Rejected, comment, survey.files)
         };
-        let concluded = self.conclude(who, id, decision, survey.paths).await;
-        concluded.map_err(Error::outcome_unknown)
+        let decision = Box::pin(self.carry_out_rejection(who, id, decision, paused)).await?;
+        let left = self.survey(who, id).await.map_err(Error::outcome_unknown)?;
+        let proposal = self.describe_proposal(who, id, &left).await;
+        Ok(DecidedProposal {
+            proposal: proposal.map_err(Error::outcome_unknown)?,
+            decision: decision.to_api(),
+        })
     }
 
     /// Returns what a rejection would drop, if the caller has seen all of it and could accept it.
@@ -230,17 +234,32 @@ impl Site {
         &self,
         who: &Context,
         id: &str,
-        mut decision: Decision,
+        decision: Decision,
         paths: Vec<ChangedPath>,
     ) -> Result<DecidedProposal> {
         let left = self.survey(who, id).await?;
+        let all = self.with_hidden(id, &left).await?;
+        let decision = Box::pin(self.store_verdict(who, id, decision, paths, &all)).await?;
+        if decision.is_final() {
+            self.forget_writers(id).await;
+        }
+        Ok(DecidedProposal {
+            proposal: self.describe_proposal(who, id, &left).await?,
+            decision: decision.to_api(),
+        })
+    }
+
+    /// Stores a decision with its event in place of the pending one. `left` has all changes that still wait.
+    pub(super) async fn store_verdict(
+        &self,
+        who: &Context,
+        id: &str,
+        mut decision: Decision,
+        paths: Vec<ChangedPath>,
+        left: &Survey,
+    ) -> Result<Decision> {
         if decision.verdict == ProposalVerdict::PartlyAccepted && left.is_empty() {
             decision.verdict = ProposalVerdict::Accepted;
-        }
-        if decision.is_final()
-            && let Err(error) = Box::pin(self.forget_writers(id)).await
-        {
-            tracing::warn!(zone = self.state.name, id, %error, "cannot forget a proposal's writers; its next decision does");
         }
         let mut review = self.next_review(id, paths).await?;
         // What the author has written since a final decision is announced as a new proposal.
@@ -251,15 +270,11 @@ impl Site {
             (_, state) => state,
         };
         if !decision.is_final() {
-            review.version = self.with_hidden(id, &left).await?.version;
+            review.version.clone_from(&left.version);
         }
         review.enter(state, decision.time);
-        let shown = decision.to_api();
-        review.decide(decision);
+        review.decide(decision.clone());
         self.store_review(who, id, review).await?;
-        Ok(DecidedProposal {
-            proposal: self.describe_proposal(who, id, &left).await?,
-            decision: shown,
-        })
+        Ok(decision)
     }
 }

@@ -105,9 +105,11 @@ impl Site {
         self.follow_fork(who, path, top).await
     }
 
-    /// Updates a proposal in all its zones.
-    pub(crate) async fn follow_proposal(&self, id: &str) -> Result<()> {
-        self.update_proposal(id, false).await
+    /// Updates an accepted proposal in all its zones.
+    pub(crate) async fn follow_proposal(&self, id: &str) {
+        if let Err(error) = self.update_proposal(id, false).await {
+            tracing::warn!(zone = self.state.name, id, %error, "cannot update an accepted proposal; its next request does");
+        }
     }
 
     /// Drops the changes of a proposal in all its zones. Its fork stays, so mounts keep working, unless an

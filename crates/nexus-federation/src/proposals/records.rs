@@ -11,7 +11,7 @@ use nexus_kernel::{Kind, Result};
 use nexus_service_api::Context;
 use nexus_service_api::reviews::{ProposalEvent, ProposedPath, REVIEWS};
 
-use super::review::{ChangedPath, Review};
+use super::review::{ChangedPath, Pending, Review};
 use crate::mounts::router::Router;
 use crate::site::Site;
 
@@ -59,9 +59,24 @@ impl Site {
         Ok(Review {
             since: old.as_ref().map_or(opened.created, |old| old.since),
             version: String::new(),
+            pending: old.as_ref().and_then(|old| old.pending.clone()),
             decisions: old.map(|old| old.decisions.clone()).unwrap_or_default(),
             event,
+            is_silent: false,
         })
+    }
+
+    /// Replaces the pending decision, and sends no event. The caller [holds](Self::hold_proposal) the proposal.
+    pub(super) async fn store_pending(&self, id: &str, mut pending: Option<Pending>) -> Result<()> {
+        if let Some(Pending { decision, .. }) = &mut pending {
+            decision.paths = Vec::from_iter(shortened(std::mem::take(&mut decision.paths)));
+        }
+        let mut review = match self.state.proposals.reviews.get(id) {
+            Some(old) => Review::clone(&old),
+            None => Box::pin(self.next_review(id, Vec::new())).await?,
+        };
+        (review.pending, review.is_silent) = (pending, true);
+        self.store_review(&Context::system(), id, review).await
     }
 
     /// Finds the part of each path that the shared tree has.

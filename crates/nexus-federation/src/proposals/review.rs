@@ -1,5 +1,7 @@
 //! The row that holds the state of a proposal's review, and its last decisions.
 
+use std::collections::BTreeMap;
+
 use nexus_api::path::is_within;
 use nexus_api::{ProposalDecision, ProposalState, ProposalVerdict};
 use nexus_kernel::{Revision, Timestamp};
@@ -23,6 +25,20 @@ pub(super) struct Review {
     /// The last decisions, newest first.
     pub decisions: Vec<Decision>,
     pub event: ProposalEvent,
+    #[serde(default)]
+    pub pending: Option<Pending>,
+    /// Whether the commit changed only `pending`, so that `event` must not be sent again.
+    #[serde(default)]
+    pub is_silent: bool,
+}
+
+/// An acceptance or a rejection that has begun, and has no verdict yet.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Pending {
+    /// Its `paths` and `files` cover all the changes that were waiting.
+    pub decision: Decision,
+    /// For an acceptance, the last commit that had merged each fork or subfork before it, by path.
+    pub merges: BTreeMap<String, u64>,
 }
 
 impl Registered for Review {
@@ -78,6 +94,7 @@ impl Review {
             decision.paths = paths.map(|it| (it.path.clone(), it.is_tree)).collect();
         }
         self.event.decision = Some((decision.by.clone(), decision.verdict));
+        self.pending = None;
         self.decisions.truncate(DECISIONS_MAX - 1);
         self.decisions.insert(0, decision);
     }
@@ -91,7 +108,8 @@ impl Review {
         let mut paths = self.event.paths.iter().chain(&self.event.announced);
         let mut is_concerned = paths.any(|it| is_erased(&it.path, it.is_tree));
         let mut review = self.clone();
-        for decision in &mut review.decisions {
+        let pending = review.pending.iter_mut().map(|it| &mut it.decision);
+        for decision in review.decisions.iter_mut().chain(pending) {
             if decision.paths.iter().any(|it| is_erased(&it.0, it.1)) {
                 (decision.comment, decision.paths) = (None, Vec::new());
                 is_concerned = true;

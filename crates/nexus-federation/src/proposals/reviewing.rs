@@ -100,6 +100,7 @@ impl Site {
         who: &Context,
         it: ReviewProposal,
     ) -> Result<ProposalReview> {
+        self.recover_decision(&it.id).await;
         // The version is read first, so that it never covers a change that the review lacks.
         let survey = match who.principal.proposal() == Some(it.id.as_str()) {
             true => Some(self.survey(who, &it.id).await?)
@@ -155,6 +156,7 @@ impl Site {
     /// `PermissionDenied` if the key does not propose.
     pub async fn own_proposal(&self, who: &Context) -> Result<Proposal> {
         let id = own_id(who)?;
+        self.recover_decision(id).await;
         let survey = self.survey(who, id).await?;
         self.describe_proposal(who, id, &survey).await
     }

@@ -124,7 +124,7 @@ impl Site {
 
     /// Sends an event if the proposal has begun to wait, or changes paths that it did not.
     async fn announce(&self, id: &str) -> Result<()> {
-        let (_turn, system) = (self.hold_proposal(id).await, Context::system());
+        let (_turn, system) = (self.hold_recovered(id).await?, Context::system());
         let survey = self.survey(&system, id).await?;
         let (old, is_empty) = (self.state.proposals.reviews.get(id), survey.is_empty());
         let old = old.filter(|old| old.event.state != ProposalState::Empty);
@@ -169,7 +169,7 @@ impl Site {
                 "a title must be one line of 1 to 200 bytes; say briefly what the changes do",
             ));
         }
-        let _turn = self.hold_proposal(id).await;
+        let turn = self.hold_recovered(id).await?;
         let survey = self.survey(&Context::system(), id).await?;
         if survey.is_empty() {
             return Err(Error::invalid(
@@ -187,6 +187,7 @@ impl Site {
             (review.version, review.event.title) = (survey.version, Some(title));
             self.store_review(who, id, review).await?;
         }
+        drop(turn);
         self.own_proposal(who).await
     }
 }

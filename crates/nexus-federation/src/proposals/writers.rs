@@ -38,7 +38,13 @@ impl Site {
     }
 
     /// Forgets the writers of a proposal that has no changes. The caller [holds](Self::hold_proposal) it.
-    pub(super) async fn forget_writers(&self, id: &str) -> Result<()> {
+    pub(super) async fn forget_writers(&self, id: &str) {
+        if let Err(error) = Box::pin(self.clear_writers(id)).await {
+            tracing::warn!(zone = self.state.name, id, %error, "cannot forget a proposal's writers; its next decision does");
+        }
+    }
+
+    async fn clear_writers(&self, id: &str) -> Result<()> {
         let (records, system) = (&self.state.proposals.records, Context::system());
         if records.find(id)?.writers.is_empty() {
             return Ok(());

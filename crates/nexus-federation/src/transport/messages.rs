@@ -77,6 +77,8 @@ pub(crate) enum ForkCall {
     HasUndone(u64),
     /// Asks a subzone whether this subfork, with its own subforks, certainly has nothing to merge.
     IsUnchanged(String),
+    /// Asks a subzone for the last merge of this subfork, and of each of its own subforks.
+    LastMerges(String),
 }
 
 /// A merge between the directories of two references, or its review, by the guest that `claim` describes.

@@ -1,10 +1,11 @@
-//! Recognises a fork that has nothing to merge into its origin, from a few of its rows.
+//! Tells from a few of its rows whether a fork has nothing to merge into its origin, and when it was last merged.
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Result};
 use nexus_macros::compile_once;
 
 use crate::forks::in_part;
+use crate::forks::pins::MergedRecord;
 use crate::forks::rows::state_in;
 use crate::keys;
 use crate::records::InodeRecord;
@@ -61,5 +62,23 @@ impl Session {
             }
         }
         Ok(true)
+    }
+
+    /// Returns the last commit that merged changes of the fork whose root is `top` into its origin in this zone,
+    /// even if they left the origin as it was. It checks no permissions.
+    #[doc(hidden)]
+    pub async fn last_merge_into_origin(&self, top: Ino) -> Result<Option<u64>> {
+        let view = View::latest(&self.zone);
+        let Some(part) = view.part(top.0).await? else {
+            return Ok(None);
+        };
+        let key = keys::merged(part.fork(), part.record.origin);
+        let Some(row) = view.get(&key).await? else {
+            return Ok(None);
+        };
+        let record = MergedRecord::read(row)?;
+        let whole = record.recent.iter().filter(|it| !it.is_idle);
+        let partial = record.partial.iter().map(|it| it.commit);
+        Ok(whole.map(|it| it.commit).chain(partial).max())
     }
 }
