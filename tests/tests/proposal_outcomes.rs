@@ -1,6 +1,7 @@
 //! Tests what a refused acceptance says, and when a proposal is closed.
 
 use nexus_tests::{Cli, Home};
+use serde_json::json;
 
 use crate::proposing::proposing_key;
 use crate::sharing::ok;
@@ -40,6 +41,30 @@ fn a_refusal_speaks_of_other_zones_only_if_one_was_merged() {
         for words in ["have been merged", "may have been applied"] {
             assert_eq!(said.contains(words), expected == "two", "{said}");
         }
+    }
+}
+
+#[test]
+fn a_refusal_names_the_changed_files_of_subzones_by_their_whole_paths() {
+    for splits in ["zones split /p/sub", "zones split /p; zones split /p/sub"] {
+        let home = Home::new();
+        let node = home.start();
+        let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+        let (agent, id) = (node.cli_with(&secret), id_of(&secret));
+        all(&admin, &format!("mkdir -p /p/sub; {splits}"));
+        let write = |content: &str| {
+            for path in ["/p/sub/a, b", "/p/sub/race"] {
+                agent.ok(["write", path, content]);
+            }
+        };
+        write("one");
+        let request = json!({"id": id});
+        let shown = node.http().post("/api/v2/proposals/review", &request);
+        let shown = shown.ok().json();
+        write("two");
+        let token = shown["review"]["token"].as_str().expect("it has a token");
+        let said = admin.fails(["proposals", "accept", id, "--reviewed", token]);
+        assert!(said.contains("changed: /p/sub/a, b, /p/sub/race"), "{said}");
     }
 }
 

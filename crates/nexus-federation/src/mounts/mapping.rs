@@ -193,8 +193,12 @@ impl Rewriter for Mapping {
                 if !rebase(value, &self.inner, &self.outer) {
                     value.clone_from(&self.outer);
                 }
-            } else if ["also", UNREACHABLE].contains(&name) {
-                let mut paths: Vec<String> = value.split(", ").map(str::to_owned).collect();
+            } else if ["also", UNREACHABLE].contains(&name)
+                || ["changed", "needs"].contains(&name) && value.starts_with('/')
+            {
+                // A name may contain the separator, but no NUL.
+                let list = value.replace(", /", "\0/");
+                let mut paths: Vec<String> = list.split('\0').map(str::to_owned).collect();
                 paths.retain_mut(|path| rebase(path, &self.inner, &self.outer));
                 *value = paths.join(", ");
             } else if ["holder", "actor"].contains(&name) {
