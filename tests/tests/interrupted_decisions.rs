@@ -12,7 +12,7 @@ use nexus_node::{Config, Node, Opened, RunningNode};
 use nexus_testkit::metastore::{Call, WatchedMetastore, Watcher};
 use nexus_tests::{Cli, Home, Http};
 use serde_json::{Value, json};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::automation::{enable, until};
 use crate::sharing::ok;
@@ -68,7 +68,10 @@ impl Embedded {
             Ok(opened)
         });
         added.unwrap();
-        let runtime = Runtime::new().unwrap();
+        let mut builder = Builder::new_multi_thread();
+        // An unoptimised node needs more than the default stack.
+        builder.enable_all().thread_stack_size(16 << 20);
+        let runtime = builder.build().unwrap();
         let node = runtime.block_on(Box::pin(Node::start(config))).unwrap();
         Self {
             node,
