@@ -52,7 +52,8 @@ impl Marker {
             ops,
             ..Txn::default()
         };
-        metastore.commit(txn).await?;
+        // A transaction without guards is always applied.
+        let _ = metastore.commit(txn).await?;
         *stored = Some(now);
         Ok(())
     }
