@@ -20,3 +20,4 @@ mod review;
 mod rights;
 mod saves;
 mod shared;
+mod stepwise;

@@ -1,7 +1,8 @@
 //! Turns the rows of inodes into the rows of [files](crate::history::identity).
 //!
-//! If nobody else has touched a file, reverting its inodes is exact. Otherwise the inodes that it has
-//! passed through are *united*: the newest stands for all of them, and has one write for each save.
+//! If nobody else has touched a file, or their changes have been undone, reverting its inodes is exact.
+//! Otherwise the inodes that it has passed through are *united*: the newest stands for all of them, and
+//! has one write for each save.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -11,7 +12,7 @@ use super::classify::Classifier;
 use super::rows::{InodeRows, Rows};
 use super::selection::{Touched, keep_first};
 use super::timeline::{Foreign, Known, Timeline};
-use super::values::{Contents, naming};
+use super::values::{Attributes, Contents, naming};
 use crate::history::identity::{Handover, Identity, Likeness, Role, Verdict, before};
 use crate::records::InodeRecord;
 use crate::tx::Tx;
@@ -118,10 +119,9 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
             self.unite_chain(rows, &mut names, &chain, &mut files);
         }
         names.finish(rows, &self.ours);
-        let contested = rows
-            .inodes
-            .iter()
-            .filter(|(_, it)| it.is_file() && self.is_contested(&it.timeline));
+        let contested = rows.inodes.iter().filter(|(_, it)| {
+            it.is_file() && self.is_contested(&it.timeline) && self.is_disturbed(it)
+        });
         for ino in Vec::from_iter(contested.map(|(ino, _)| *ino)) {
             if let Some(file) = rows.inodes.get_mut(&ino) {
                 self.keep_whole_saves(identity, &mut file.timeline).await?;
@@ -159,6 +159,30 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
                 .is_empty()
     }
 
+    /// Returns whether we wrote to an inode, and a foreign write to it is still in effect. A write and
+    /// its undo cancel out.
+    fn is_disturbed(&self, inode: &InodeRows) -> bool {
+        let states = &inode.timeline;
+        let Some((_, left)) = states.writes.iter().rfind(|(by, _)| (self.ours)(*by)) else {
+            return false;
+        };
+        // The purge of an inode that we created cancels our writes, and so is not on the stack.
+        let was_there = matches!(left, Some(Known::Is(state)) if state.links > 0);
+        was_there != inode.is_there()
+            || self.has_foreign_writes(&states.side(Contents::of))
+            || self.has_foreign_writes(&states.side(Attributes::of))
+            || self.has_foreign_writes(&states.side(naming))
+            || inode
+                .metadata
+                .values()
+                .any(|it| self.has_foreign_writes(it))
+    }
+
+    fn has_foreign_writes<V: Clone + PartialEq>(&self, row: &Timeline<V>) -> bool {
+        let foreign = |revision| self.others.foreign(revision);
+        !row.standing_foreign(&self.ours, foreign).is_empty()
+    }
+
     pub(super) fn is_foreign_change(&self, by: Revision) -> bool {
         !(self.ours)(by) && self.others.foreign(by) == Foreign::Change
     }
@@ -182,6 +206,9 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
         else {
             return;
         };
+        if !parts.iter().any(|it| self.is_disturbed(it)) {
+            return;
+        }
         let record = joined(chain, parts.iter().map(|it| &it.timeline));
         let Some(first) = record
             .writes

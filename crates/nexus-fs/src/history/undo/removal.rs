@@ -320,14 +320,14 @@ impl TreeCheck<'_, '_> {
         Ok(self.is_back(&timeline, &others))
     }
 
-    /// Returns whether an inode was only deleted and restored since.
+    /// Returns whether every foreign change that an inode has had since was undone.
     async fn is_inode_back(&self, ino: u64, made: Revision) -> Result<bool> {
         let rows = read_inode(self.tx, ino, made.next(), None).await?;
         let others = self.others(&rows.timeline).await?;
-        let mut revisions = rows.timeline.writes.iter().map(|(revision, _)| *revision);
-        if revisions
-            .any(|revision| !(self.ours)(revision) && others.foreign(revision) == Foreign::Change)
-        {
+        let mut changes = Vec::from_iter(rows.timeline.writes.iter().map(|(by, _)| *by));
+        changes.retain(|by| !(self.ours)(*by) && others.foreign(*by) == Foreign::Change);
+        let undone = self.session.marks(changes.iter()).await?;
+        if undone.len() < changes.len() || undone.values().any(|undo| (self.ours)(*undo)) {
             return Ok(false);
         }
         let contents = rows.timeline.side(Contents::of);
