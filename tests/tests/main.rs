@@ -75,6 +75,7 @@ mod terminal;
 mod tls;
 mod tour;
 mod transfer;
+mod typescript_package;
 mod undo;
 mod uploads;
 mod workspaces;

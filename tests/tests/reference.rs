@@ -72,6 +72,17 @@ fn the_page_of_python_operations_is_current() {
         .args(std::env::var_os(WRITE).is_none().then_some("--check")));
 }
 
+/// The generated modules of the TypeScript package have every operation of the node.
+#[test]
+fn the_page_of_typescript_operations_is_current() {
+    let home = Home::new();
+    let node = home.start();
+    run(crate::typescript_package::node_js()
+        .arg("tools/generate.js")
+        .arg(node.url())
+        .args(std::env::var_os(WRITE).is_none().then_some("--check")));
+}
+
 /// Compares a page with its file, or writes the file. The first block is the introduction.
 fn check(name: &str, title: &str, blocks: &[String]) {
     let (introduction, body) = (&blocks[0], blocks[1..].join("\n\n"));

@@ -1,4 +1,4 @@
-//! Writes the generated pages in `docs/reference`, and the generated modules of the Python package.
+//! Writes the generated pages in `docs/reference`, and the generated modules of the client packages.
 //!
 //! The tests in `tests/tests/reference.rs` render the pages. They normally fail if a file differs,
 //! which is how `ci` detects a stale page. This command makes them write the files instead.

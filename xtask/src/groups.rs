@@ -23,7 +23,7 @@ pub(crate) enum Group {
     Deployments,
     /// Buckets, databases, brokers, file servers, sign-in and search models
     Services,
-    /// The Python package, S3 clients and generated clients
+    /// The Python and TypeScript packages, S3 clients and generated clients
     Clients,
     /// The console in Chromium
     Browser,

@@ -13,6 +13,7 @@ use crate::{console, sources};
 
 const REQUIREMENTS: &str = "clients/requirements.txt";
 const FETCH_MODEL: &str = "deploy/fetch-model.sh";
+const TYPESCRIPT: &str = "clients/typescript";
 const PGVECTOR: &str = "postgresql pgvector=0.8";
 
 /// The file in a tool's folder that says what was installed. It is written last.
@@ -38,6 +39,8 @@ pub(crate) enum Local {
     Clients,
     /// The console's linter, type checker and test libraries.
     Console,
+    /// The linter, compiler and peer dependencies of the TypeScript package.
+    TypeScript,
     /// Two embedding models.
     Models,
     /// A second PostgreSQL, unless the system's has pgvector 0.8 or later.
@@ -54,6 +57,7 @@ impl Local {
             Self::Python => "python",
             Self::Clients => "clients",
             Self::Console => return root().join(console::FOLDER).join("node_modules"),
+            Self::TypeScript => return root().join(TYPESCRIPT).join("node_modules"),
             Self::Models => "models",
             // Root's tests run the server as `nobody`, who may have no access to the checkout.
             Self::Pgvector if is_root() => return "/opt/nexus-tools/pgvector".into(),
@@ -65,7 +69,7 @@ impl Local {
     pub(super) fn needs(self) -> &'static [Tool] {
         match self {
             Self::Cargo(..) => &[],
-            Self::Npm(..) | Self::Console => &[NODE_JS],
+            Self::Npm(..) | Self::Console | Self::TypeScript => &[NODE_JS],
             Self::Conda(..) | Self::Pgvector => &[MICROMAMBA],
             Self::Uv(..) | Self::Clients => &[PYTHON],
             Self::Python => &[VENV],
@@ -84,6 +88,7 @@ impl Local {
             Self::Python => Ok(PYTHON_PACKAGES.to_owned()),
             Self::Clients => read(REQUIREMENTS),
             Self::Console => read(&format!("{}/package-lock.json", console::FOLDER)),
+            Self::TypeScript => read(&format!("{TYPESCRIPT}/package-lock.json")),
             Self::Models => read(FETCH_MODEL),
             Self::Pgvector => Ok(PGVECTOR.to_owned()),
         }
@@ -116,6 +121,7 @@ impl Local {
             ),
             Self::Clients => uv(format!("sync {REQUIREMENTS}")),
             Self::Console => format!("cd {}; npm ci --ignore-scripts {NPM}", console::FOLDER),
+            Self::TypeScript => format!("cd {TYPESCRIPT}; npm ci --ignore-scripts {NPM}"),
             Self::Models => format!(
                 r#"for it in minilm wordllama; do PYTHON="$PWD/.tools/python/bin/python" {FETCH_MODEL} $it "$1/$it"; done"#
             ),

@@ -87,6 +87,7 @@ pub(crate) const FOR_CLIENTS: &[Tool] = &[
     OPENSSL,
     PYTHON,
     RCLONE,
+    Tool::Local(Local::TypeScript),
     Tool::Local(Local::Npm("@aws-sdk/client-s3", "3.1200.0")),
     Tool::Local(Local::Npm("standardwebhooks", "1.1.1")),
     Tool::Local(Local::Uv("s3cmd", "s3cmd==2.4.0")),
