@@ -45,7 +45,7 @@ pub(crate) enum Body {
 
 /// A fingerprint that detects changes to a real file. It omits the ctime, which also changes when a
 /// hard link is added or removed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 pub(crate) struct Stamp {
     ino: u64,
     pub(crate) size: u64,

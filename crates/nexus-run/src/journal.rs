@@ -18,7 +18,9 @@ use crate::rules::Rule;
 use crate::stage::{Change, Set};
 
 /// The format version. Increase it when earlier releases would misread the journal.
-pub(crate) const FORMAT: u32 = 3;
+pub(crate) const FORMAT: u32 = 4;
+/// The format of a run that is not in place. It needs nothing that format 4 adds.
+pub(crate) const STAGED_FORMAT: u32 = 3;
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -29,6 +31,9 @@ pub(crate) enum Record {
         #[serde(with = "paths::escaped")]
         project: PathBuf,
         fork: Option<Fork>,
+        /// For a run in place, the maximum size of its baseline in bytes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        baseline_max: Option<u64>,
     },
     /// A command is starting.
     Entered {
@@ -120,6 +125,18 @@ pub(crate) enum Record {
         steps: Vec<Change>,
     },
     Undone,
+    /// A run in place is about to return the real files to another of its states.
+    Restoring(Restoration),
+    Restored,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Restoration {
+    pub(crate) steps: Vec<Change>,
+    /// The updates of the stage, which take effect when the steps are done.
+    pub(crate) sets: Vec<Set>,
+    /// For a drop, the point that still has the changes.
+    pub(crate) dropped: Option<usize>,
 }
 
 /// The fork on a node that a run uses instead of a local folder.

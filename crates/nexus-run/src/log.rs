@@ -111,6 +111,8 @@ impl Run {
             Record::WentBack { point, .. } => plain("back", format!("to point {point}")),
             Record::Keeping { steps } => plain("keep", format!("{} paths", steps.len())),
             Record::Undoing { steps } => plain("undo", format!("{} paths", steps.len())),
+            Record::Restoring(it) => plain("restore", format!("{} paths", it.steps.len())),
+            Record::Restored => return Vec::new(),
         };
         vec![event]
     }

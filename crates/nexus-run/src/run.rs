@@ -1,6 +1,6 @@
 //! [`Run`]: one run, with the state that is rebuilt by replaying its journal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use crate::clock;
 use crate::controls::Controls;
 use crate::failure::Context;
-use crate::file_state::FileState;
+use crate::file_state::{Content, FileState, Stamp};
 use crate::files::contents::Contents;
 use crate::git::layout::Pin;
-use crate::journal::{self, FORMAT, Fork, Journal, Line, Record};
+use crate::journal::{self, FORMAT, Fork, Journal, Line, Record, Restoration};
 use crate::network::traffic::{self, Traffic};
 use crate::paths::{AnyPath, Places};
 use crate::rules::Rule;
@@ -56,6 +56,8 @@ pub(crate) struct State {
     pub(crate) format: u32,
     pub(crate) project: PathBuf,
     pub(crate) fork: Option<Fork>,
+    /// For a run in place, the maximum size of its baseline in bytes.
+    pub(crate) baseline_max: Option<u64>,
     pub(crate) begun: i64,
     /// The number of commands that were launched. `command` is the first of them.
     pub(crate) commands: usize,
@@ -81,10 +83,16 @@ pub(crate) struct State {
     pub(crate) keeps: Vec<Keep>,
     /// The steps of each saving of agents' state, oldest first.
     pub(crate) saves: Vec<Vec<Change>>,
-    /// The steps of a keep or an undo that has started but not finished.
+    /// The steps of a keep, an undo or a restoration that has started but not finished.
     pub(crate) unfinished: Vec<Change>,
     /// The time since which changes to the real files may have gone unnoticed by the run.
     pub(crate) looking_since: i64,
+    /// The `sets` and `dropped` of a restoration that has started but not finished.
+    pub(crate) restoring: Option<(Vec<Set>, Option<usize>)>,
+    /// The point before a drop in place, until the run is used again.
+    pub(crate) dropped: Option<usize>,
+    /// The backups of the real files that restorations have replaced or removed.
+    pub(crate) rescued: HashMap<Stamp, Content>,
 }
 
 /// What a summary reports besides changes.
@@ -140,9 +148,10 @@ impl State {
                 format,
                 project,
                 fork,
+                baseline_max,
             } => {
                 (self.format, self.project, self.fork) = (format, project, fork);
-                (self.begun, self.looking_since) = (at, at);
+                (self.begun, self.looking_since, self.baseline_max) = (at, at, baseline_max);
             }
             Record::Entered {
                 command,
@@ -200,11 +209,29 @@ impl State {
             Record::Kept { paths, rest } => self.release(paths, rest, at),
             Record::Undoing { steps } => self.unfinished = steps,
             Record::Undone => self.restage_last_keep(at),
+            Record::Restoring(restoration) => self.begin_restoring(restoration),
+            Record::Restored => self.end_restoring(at),
         }
+    }
+
+    fn begin_restoring(&mut self, restoration: Restoration) {
+        for from in restoration.steps.iter().flat_map(|step| &step.from) {
+            self.rescued.extend(from.stamp().zip(from.content()));
+        }
+        self.unfinished = restoration.steps;
+        self.restoring = Some((restoration.sets, restoration.dropped));
+    }
+
+    fn end_restoring(&mut self, at: i64) {
+        let (sets, dropped) = self.restoring.take().unwrap_or_default();
+        sets.into_iter().for_each(|set| self.stage.set(set, at));
+        self.dropped = dropped;
+        self.unfinished.clear();
     }
 
     fn enter(&mut self, command: String, boot: String, is_filtered: bool) {
         self.commands += 1;
+        self.dropped = None;
         if self.commands == 1 {
             self.command.clone_from(&command);
         }
@@ -233,6 +260,7 @@ impl State {
         keep.points = self.points.len();
         keep.command = self.entered.as_ref().map(|_| self.commands);
         self.keeps.push(keep);
+        self.dropped = None;
         self.unfinished = steps;
     }
 
@@ -337,6 +365,12 @@ impl Run {
     #[must_use]
     pub fn fork(&self) -> Option<&Fork> {
         self.state.fork.as_ref()
+    }
+
+    /// Returns whether the run's commands change the real files, instead of a private view.
+    #[must_use]
+    pub fn is_in_place(&self) -> bool {
+        self.state.baseline_max.is_some()
     }
 
     /// Returns whether a command has ever been started in the run.

@@ -10,7 +10,7 @@ use nexus_kernel::{Error, Result};
 use serde::Serialize;
 
 use crate::failure::Context;
-use crate::journal::{self, FORMAT, Fork, Journal, Record};
+use crate::journal::{self, FORMAT, Fork, Journal, Record, STAGED_FORMAT};
 use crate::paths::{Places, readable};
 use crate::requests::{Reply, Request};
 use crate::run::{Activity, CONTENTS, JOURNAL, Run};
@@ -129,6 +129,26 @@ impl Runs {
         } else {
             self.places.project_of(here)
         };
+        self.create(name, project, fork, None)
+    }
+
+    /// Like [`begin`](Self::begin), for a run whose commands change the real files. Their baseline
+    /// may have at most `baseline_max` bytes.
+    ///
+    /// # Errors
+    ///
+    /// Returns `AlreadyExists` if the name is in use.
+    pub fn begin_in_place(&self, name: &str, here: &Path, baseline_max: u64) -> Result<Run> {
+        self.create(name, self.places.project_of(here), None, Some(baseline_max))
+    }
+
+    fn create(
+        &self,
+        name: &str,
+        project: &Path,
+        fork: Option<Fork>,
+        baseline_max: Option<u64>,
+    ) -> Result<Run> {
         check_name(name)?;
         let (runs, folder) = (&self.places.runs, self.places.runs.join(name));
         let verb = "create the run's folder (set XDG_DATA_HOME to store runs elsewhere)";
@@ -149,9 +169,10 @@ impl Runs {
             let mut run = Run::replay(name, &self.places, Journal::take(folder.join(JOURNAL))?)?;
             fs::create_dir(folder.join(CONTENTS)).could_not(verb, &folder)?;
             run.record_durably(Record::Begun {
-                format: FORMAT,
+                format: baseline_max.map_or(STAGED_FORMAT, |_| FORMAT),
                 project: project.to_owned(),
                 fork,
+                baseline_max,
             })?;
             for made in [&folder, runs] {
                 File::open(made)

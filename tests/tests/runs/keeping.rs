@@ -163,6 +163,17 @@ fn a_run_of_format_3_can_be_kept() {
 }
 
 #[test]
+fn a_run_of_format_4_can_be_undone_and_dropped() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/run-format-4");
+    Desk::with("echo new > a").sh(&format!(
+        r#"run=$DESK/data/nexus/runs/sample; mkdir -p $run; cp -r '{sample}/contents' $run
+        sed "s|/DESK|$DESK|g" '{sample}/journal' > $run/journal
+        nexus run undo sample; same "$(cat a b | xargs)" "new made"
+        nexus run drop sample; same "$(ls) $(cat a)" "a old""#
+    ));
+}
+
+#[test]
 fn a_key_that_the_run_and_the_user_both_add_is_a_conflict() {
     Desk::with(PROJECT).sh(r#"printf 'a: 1\nb: 2\n' > c.yaml
         nexus run exec r -- sed -i '1i limit: 5' c.yaml
