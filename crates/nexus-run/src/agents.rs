@@ -54,8 +54,10 @@ impl Run {
 
     pub(crate) fn has_unsaved_state(&self) -> bool {
         let mut paths = self.state.stage.entries().map(|(path, _)| path);
-        self.settings()
-            .is_ok_and(|settings| paths.any(|it| self.fate(settings, it) == Fate::Saved))
+        !self.is_in_place()
+            && self
+                .settings()
+                .is_ok_and(|settings| paths.any(|it| self.fate(settings, it) == Fate::Saved))
     }
 
     /// Returns whether a path is only a mount point of an agent's own sandbox.

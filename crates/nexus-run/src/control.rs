@@ -15,6 +15,7 @@ use crate::failure::Context;
 
 /// The name of the socket in the run's folder.
 const SOCKET: &str = "control";
+const SEND: &str = "send a request to the run";
 /// The first byte of a connection that a command in the run has opened.
 const FROM_COMMAND: char = '>';
 
@@ -67,36 +68,43 @@ pub(crate) fn ask<R: for<'de> Deserialize<'de>>(
     mut stream: impl Read + Write,
     request: &impl Serialize,
 ) -> Result<R> {
-    let mut exchange = || -> io::Result<Result<R, Failure>> {
-        write_line(&mut stream, request)?;
-        Ok(serde_json::from_reader(BufReader::with_capacity(
-            64 << 10,
-            &mut stream,
-        ))?)
-    };
-    exchange()
-        .could_not("send a request to the run", SOCKET)?
-        .map_err(|failure| {
-            let kind = KINDS.into_iter().find(|kind| kind.as_str() == failure.kind);
-            Error::new(kind.unwrap_or(Kind::Unavailable), failure.message)
-        })
+    write_line(&mut stream, request).could_not(SEND, SOCKET)?;
+    read_reply(stream)
+}
+
+pub(crate) fn read_reply<R: for<'de> Deserialize<'de>>(stream: impl Read) -> Result<R> {
+    let reply: serde_json::Result<Result<R, Failure>> =
+        serde_json::from_reader(BufReader::with_capacity(64 << 10, stream));
+    reply.could_not(SEND, SOCKET)?.map_err(|failure| {
+        let kind = KINDS.into_iter().find(|kind| kind.as_str() == failure.kind);
+        Error::new(kind.unwrap_or(Kind::Unavailable), failure.message)
+    })
 }
 
 /// Serves one connection. `answer` learns whether the request comes from a command in the run.
 pub(crate) fn answer<Q: for<'de> Deserialize<'de>, R: Serialize>(
-    mut stream: UnixStream,
+    stream: UnixStream,
     answer: impl FnOnce(Q, bool) -> Result<R>,
 ) -> io::Result<()> {
     stream.set_read_timeout(Some(IO_TIMEOUT))?;
     stream.set_write_timeout(Some(IO_TIMEOUT))?;
+    respond(&stream, &mut &stream, answer)
+}
+
+/// Reads one request, and writes its reply.
+pub(crate) fn respond<Q: for<'de> Deserialize<'de>, R: Serialize>(
+    input: impl Read,
+    output: &mut impl Write,
+    answer: impl FnOnce(Q, bool) -> Result<R>,
+) -> io::Result<()> {
     let mut line = String::new();
-    BufReader::new((&stream).take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
+    BufReader::new(input.take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
     let request = serde_json::from_str(line.trim_start_matches(FROM_COMMAND))?;
     let reply = answer(request, line.starts_with(FROM_COMMAND)).map_err(|error| Failure {
         kind: error.kind().as_str().to_owned(),
         message: error.to_string(),
     });
-    write_line(&mut stream, &reply)
+    write_line(output, &reply)
 }
 
 fn write_line(stream: &mut impl Write, message: &impl Serialize) -> io::Result<()> {

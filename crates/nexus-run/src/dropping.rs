@@ -26,7 +26,6 @@ pub struct Dropped {
 impl Run {
     /// Creates a point, and returns the updates that discard the changes at and below `paths`.
     pub(crate) fn prepare_drop(&mut self, paths: &[AnyPath]) -> Result<(Dropped, Vec<Set>)> {
-        check_not_empty(paths)?;
         if !self.state.unfinished.is_empty() {
             let name = &self.name;
             return Err(Error::conflict(format!(
@@ -34,10 +33,7 @@ impl Run {
                  revert with `nexus run undo {name}`"
             )));
         }
-        let selection = self.selection(paths)?;
-        self.check_whole_worktrees(&selection)?;
-        let mut dropped = self.entries_to_drop(&selection)?;
-        self.add_parents(&mut dropped)?;
+        let dropped = self.paths_to_drop(paths)?;
         let changes = self.state.stage.changes();
         let changes = changes.filter(|it| it.is_of_file() && dropped.contains(&it.path));
         let files = self.effective_changes(changes)?.len() as u64;
@@ -47,6 +43,16 @@ impl Run {
         let point = self.state.points.len();
         let sets = dropped.into_iter().map(|path| Set(path, None)).collect();
         Ok((Dropped { files, point }, sets))
+    }
+
+    /// Returns the paths of the entries that go when the changes at and below `paths` are discarded.
+    pub(crate) fn paths_to_drop(&self, paths: &[AnyPath]) -> Result<BTreeSet<PathBuf>> {
+        check_not_empty(paths)?;
+        let selection = self.selection(paths)?;
+        self.check_whole_worktrees(&selection)?;
+        let mut dropped = self.entries_to_drop(&selection)?;
+        self.add_parents(&mut dropped)?;
+        Ok(dropped)
     }
 
     /// Returns the selected entries, and the other files of each selected SQLite database.

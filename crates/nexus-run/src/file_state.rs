@@ -53,6 +53,14 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
+    pub(crate) fn new(ino: u64, size: u64, modified: i64) -> Self {
+        Self {
+            ino,
+            size,
+            modified,
+        }
+    }
+
     pub(crate) fn of(metadata: &Metadata) -> Self {
         Self {
             ino: metadata.ino(),

@@ -23,6 +23,7 @@ use crate::stage::Change;
 pub(crate) mod file_groups;
 mod picking;
 mod plan;
+pub(crate) mod restoring;
 mod saving;
 mod steps;
 mod wishes;
@@ -93,6 +94,9 @@ pub struct Outcome {
     pub notes: Vec<String>,
     /// In a dry run, a summary of what would be written.
     pub lines: Vec<crate::summary::Line>,
+    /// Whether the run is in place.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_place: bool,
 }
 
 impl Run {
@@ -104,6 +108,14 @@ impl Run {
     /// other error, each file is in either its old or its new state, and calling `keep` again
     /// resumes.
     pub fn keep(&mut self, options: &KeepOptions) -> Result<Outcome> {
+        if self.is_in_place() && options.branch {
+            return Err(Error::invalid(
+                "the work of a run in place is already in your checkout; put it on a branch with git",
+            ));
+        }
+        if !options.dry_run {
+            self.finish_restoring()?;
+        }
         if let Some(picked) = &options.picked {
             return self.keep_picked(picked, options);
         }
@@ -151,6 +163,9 @@ impl Run {
     }
 
     fn fulfil(&mut self, mut wishes: Wishes, options: &KeepOptions) -> Result<Outcome> {
+        if self.is_in_place() {
+            return self.accept(wishes, options.dry_run);
+        }
         if !self.state.unfinished.is_empty()
             && !self.state.keeps.last().is_some_and(Keep::is_unfinished)
         {
@@ -165,6 +180,7 @@ impl Run {
             overwrite: options.on_conflict == OnConflict::Overwrite,
             markers: options.markers,
             is_dry_run: options.dry_run,
+            repairs_objects: false,
             settings: Some(self.settings()?),
         };
         let mut plan = self.plan(pending, &policy)?;
@@ -197,12 +213,23 @@ impl Run {
         Ok(outcome)
     }
 
-    /// Reverts the last keep. Its changes become staged in the run again.
+    /// Reverts the last keep. Its changes become staged in the run again. If a run in place was
+    /// dropped since, reverts that drop instead.
     ///
     /// # Errors
     ///
     /// Returns `NotFound` if nothing was kept. After any other error, calling `undo` again resumes.
     pub fn undo(&mut self, skip_conflicts: bool) -> Result<Outcome> {
+        let on_conflict = if skip_conflicts {
+            OnConflict::Skip
+        } else {
+            OnConflict::Stop
+        };
+        self.finish_restoring()?;
+        if let Some(point) = self.state.dropped {
+            let outcome = self.restore_point(point, on_conflict)?;
+            return self.mark("after undoing").map(|()| outcome);
+        }
         let Some(keep) = self.state.keeps.last() else {
             let message = "there is nothing to undo: no changes of this run are kept";
             return Err(Error::not_found(message).with("run", &self.name));
@@ -211,11 +238,6 @@ impl Run {
             change: step.reversed(),
             objection: is_checked_out(step, keep)
                 .then_some("this branch is checked out; switch to another one first"),
-        };
-        let on_conflict = if skip_conflicts {
-            OnConflict::Skip
-        } else {
-            OnConflict::Stop
         };
         // Later commits may refer to new git objects, so those stay unless the whole repository is
         // removed.
@@ -299,6 +321,7 @@ impl Run {
             not_empty: shown(&plan.not_empty),
             skipped: shown(&plan.skipped),
             conflicts,
+            in_place: self.is_in_place(),
             ..Outcome::default()
         }
     }

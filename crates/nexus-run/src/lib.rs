@@ -15,7 +15,7 @@
 //! | `sandbox` | the command's namespaces and mounts |
 //! | `view` | the filesystem that the command sees |
 //! | `terminal` | the command's pseudo-terminal, and permission prompts |
-//! | `requests`, `control`, `tunnel` | requests to a run, also while a command is running in it |
+//! | `requests`, `control`, `tunnel`, `mailbox` | requests to a run, also while a command is running in it |
 //! | `network`, `controls` | rules for hosts, secrets and published ports; these and the limits as flags |
 //! | `summary`, `review`, `diff`, `warnings`, `log` | reports of the changes |
 //! | `keep` | writing changes to the real files, and undoing that |
@@ -23,6 +23,7 @@
 //! | `git` | a consistent view of git repositories, and merging them |
 //! | `databases`, `sqlite` | the same for SQLite databases |
 //! | `agents` | which files are an agent's own state, and not its work |
+//! | `in_place` | runs without a view, whose commands change the real files |
 #![deny(missing_docs)]
 
 mod agents;
@@ -36,9 +37,11 @@ mod failure;
 mod file_state;
 mod files;
 mod git;
+mod in_place;
 mod journal;
 mod keep;
 mod log;
+mod mailbox;
 mod network;
 mod node_program;
 mod paths;
@@ -61,6 +64,7 @@ mod warnings;
 pub use controls::{Controls, Limits};
 pub use diff::{FileDiff, Readable};
 pub use dropping::Dropped;
+pub use in_place::BASELINE_BYTES_MAX;
 pub use journal::{Fork, Process};
 pub use keep::{Conflict, KeepOptions, OnConflict, Outcome, Picked};
 pub use log::Event;

@@ -5,17 +5,17 @@ use std::path::Path;
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::control;
 use crate::dropping::Dropped;
 use crate::failure::Context;
 use crate::journal::Record;
-use crate::keep::{KeepOptions, Outcome};
+use crate::keep::{KeepOptions, OnConflict, Outcome, restoring};
 use crate::paths::{AnyPath, resolved};
 use crate::review::{DiffOptions, Review};
 use crate::run::{Point, Run};
 use crate::stage::Set;
 use crate::summary::Summary;
 use crate::tunnel::Entrance;
+use crate::{control, mailbox};
 
 /// The maximum number of characters in the label of a point.
 const LABEL_MAX: usize = 200;
@@ -85,6 +85,11 @@ pub(crate) trait RequestHandler {
     /// Makes all existing contents immutable, so that later writes go to copies.
     fn freeze(&mut self) {}
 
+    /// Records what a command in place has done to the real files so far.
+    fn rescan(&mut self) -> Result<()> {
+        Ok(())
+    }
+
     /// Performs a keep or an undo.
     fn change_real_files(
         &mut self,
@@ -112,6 +117,9 @@ impl Request {
     ///
     /// Returns `Unavailable` if this process is not in a run.
     pub fn ask_own_run(&self) -> Result<Reply> {
+        if let Some(folder) = std::env::var_os(mailbox::VARIABLE) {
+            return mailbox::ask(Path::new(&folder), self);
+        }
         control::ask(
             Entrance::open().could_not("reach the enclosing run", "/")?,
             self,
@@ -133,6 +141,13 @@ impl Request {
             Self::Diff(options) => Reply::Diff(by.run().review(options)?),
             Self::Points => Reply::Points(by.run().state.points.clone()),
             Self::Mark(label) => Reply::Summary(mark(by, label)?),
+            &Self::Back(point) if by.run().is_in_place() => {
+                let outcome = restoring::applied(by.run().restore_point(point, OnConflict::Stop)?)?;
+                by.rescan()?;
+                let mut summary = mark(by, &format!("back to {point}"))?;
+                summary.notices.extend(outcome.notes);
+                Reply::Summary(summary)
+            }
             &Self::Back(point) => {
                 let run = by.run();
                 let ((mut sets, kept), settings) = (run.sets_to_point(point)?, run.settings()?);
@@ -153,6 +168,9 @@ impl Request {
             Self::Keep(options) => Reply::Outcome(by.change_real_files(|run| run.keep(options))?),
             &Self::Undo { skip_conflicts } => {
                 Reply::Outcome(by.change_real_files(|run| run.undo(skip_conflicts))?)
+            }
+            Self::Drop(paths) if by.run().is_in_place() => {
+                Reply::Dropped(by.run().restore_paths(paths)?)
             }
             Self::Drop(paths) => {
                 by.freeze();

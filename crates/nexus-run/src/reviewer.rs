@@ -40,6 +40,8 @@ pub struct Overview {
     pub folder: String,
     /// Whether a command is running in the run.
     pub running: bool,
+    /// Whether the real files already have the changes.
+    pub in_place: bool,
     /// Whether files may lack their last writes, because the machine stopped.
     pub may_be_torn: bool,
     /// The changed files and links, sorted by path.
@@ -120,6 +122,10 @@ impl Reviewer {
     ///
     /// Fails if the run or a changed file cannot be read.
     pub fn overview(&mut self, all: bool) -> Result<Overview> {
+        if self.run.is_in_place() && self.runs.is_running(&self.run.name) {
+            // Any request makes the run record what its command has done.
+            self.ask(Request::Points, None)?;
+        }
         self.refresh()?;
         let (run, everything) = (&self.run, Selection(BTreeSet::new()));
         let version = run.version()?;
@@ -147,6 +153,7 @@ impl Reviewer {
             version,
             folder: readable(&run.state.project),
             running: self.runs.is_running(&run.name),
+            in_place: run.is_in_place(),
             may_be_torn: run.may_be_torn(),
             files,
             review,

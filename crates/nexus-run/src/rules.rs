@@ -22,7 +22,7 @@ pub(crate) mod settings;
 mod sources;
 mod windows;
 
-pub(crate) use sources::{hide, load, remember, remember_host};
+pub(crate) use sources::{given, hide, load, remember, remember_host};
 use windows::IgnoredCase;
 
 /// What a command may do with a path.

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use serde::Serialize;
 
 use crate::failure::Context;
@@ -51,6 +51,9 @@ pub struct Listed {
     pub last_activity: Option<String>,
     /// The time of that activity, in nanoseconds since the Unix epoch.
     pub active: Option<i64>,
+    /// Whether the run's commands change the real files.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_place: bool,
 }
 
 /// The status of a run.
@@ -67,6 +70,8 @@ pub enum State {
     HalfKept,
     /// All changes have been written to the real files.
     Kept,
+    /// The changes of a run in place were reverted, which can still be undone.
+    Dropped,
     /// The run cannot be read and can only be dropped.
     Unreadable,
 }
@@ -200,13 +205,42 @@ impl Runs {
         Ok(found)
     }
 
+    /// Returns whether a run exists and is in place.
+    #[must_use]
+    pub fn is_in_place(&self, name: &str) -> bool {
+        let mut found = false;
+        let read = self.journal(name).and_then(|path| {
+            journal::read(&path, |(_, first)| {
+                found = matches!(
+                    first,
+                    Record::Begun {
+                        baseline_max: Some(_),
+                        ..
+                    }
+                );
+                false
+            })
+        });
+        read.is_ok() && found
+    }
+
     /// Opens a run for reading, even while a command is running in it.
     ///
     /// # Errors
     ///
     /// Returns `NotFound` if the run does not exist.
     pub fn look(&self, name: &str) -> Result<Run> {
-        Run::replay(name, &self.places, Journal::look(self.journal(name)?)?)
+        let read = || -> Result<Run> {
+            Run::replay(name, &self.places, Journal::look(self.journal(name)?)?)
+        };
+        let run = read()?;
+        if !run.has_unrecorded_changes() {
+            return Ok(run);
+        }
+        match self.take(name).map(drop) {
+            Err(error) if error.kind() == Kind::Conflict => Ok(run),
+            recovered => recovered.and_then(|()| read()),
+        }
     }
 
     /// Opens a run for writing and locks it exclusively.
@@ -218,10 +252,11 @@ impl Runs {
     pub fn take(&self, name: &str) -> Result<Run> {
         let journal =
             Journal::take(self.journal(name)?).map_err(|error| error.with("run", name))?;
-        let run = Run::replay(name, &self.places, journal)?;
+        let mut run = Run::replay(name, &self.places, journal)?;
         run.journal()
             .trim()
             .could_not("write the run's journal", run.journal().path())?;
+        run.recover()?;
         Ok(run)
     }
 
@@ -286,6 +321,7 @@ impl Runs {
                     last_command: String::new(),
                     last_activity: None,
                     active: None,
+                    in_place: self.is_in_place(name),
                 })
             })
             .collect();
@@ -307,6 +343,8 @@ impl Runs {
             name: name.to_owned(),
             state: match () {
                 () if is_running => State::Running,
+                () if state.restoring.is_some() => State::Interrupted,
+                () if files == 0 && state.dropped.is_some() => State::Dropped,
                 () if !state.unfinished.is_empty() => State::HalfKept,
                 () if files == 0 && !state.keeps.is_empty() => State::Kept,
                 () if state.entered.is_some() => State::Interrupted,
@@ -331,6 +369,7 @@ impl Runs {
                     Activity::Connected(host) => format!("talked to {host}"),
                 }),
             active: state.last_activity.as_ref().map(|(time, _)| *time),
+            in_place: run.is_in_place(),
         })
     }
 

@@ -29,6 +29,7 @@ mod mounts;
 mod netlink;
 pub(crate) mod network;
 pub(crate) mod prefetch;
+pub(crate) mod supervisor;
 
 use cgroup::Cgroups;
 use channel::{Channel, Joining, Message};

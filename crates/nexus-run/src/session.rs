@@ -2,7 +2,6 @@
 //! exits.
 
 use std::ffi::OsString;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,6 +30,7 @@ use crate::view::View;
 use crate::view::watcher::Watches;
 
 mod executables;
+mod in_place;
 pub(crate) mod job;
 mod joining;
 mod process;
@@ -155,6 +155,9 @@ impl Session {
     /// Returns `Unavailable` if the system does not allow a sandbox, `NotFound` if the program does
     /// not exist, and `InvalidArgument` if a rule or rule file is invalid.
     pub fn run(self, mut run: Run) -> Result<Ended> {
+        if run.is_in_place() {
+            return self.run_in_place(run);
+        }
         let project = run.state.project.clone();
         let here = directory_in(&project);
         let rules = self.rules_for(&mut run, &current_directory(&project))?;
@@ -278,26 +281,13 @@ impl Session {
                  first: nexus run keep {name}"
             )));
         }
-        if project.parent().is_none()
-            || crate::view::NEVER_SHOWN
-                .iter()
-                .any(|own| project.starts_with(own))
-        {
-            return unfit(
-                "cannot start a run in this folder; change to the project's folder first",
-            );
-        }
-        if real::handle(&project).is_err_and(|error| error.kind() == io::ErrorKind::Unsupported) {
+        if real::lacks_openat2() {
             return Err(Error::unsupported(
-                "`nexus run` needs Linux 5.12 or later; this kernel has no openat2",
+                "`nexus run` needs Linux 5.12 or later, and this kernel has no openat2; \
+                 `nexus run --in-place` works without it, but protects less",
             ));
         }
-        if !real::metadata(&project)
-            .could_not("inspect the run's project folder", &project)?
-            .is_some_and(|found| found.is_dir())
-        {
-            return unfit("the run's project folder no longer exists; restore it, or drop the run");
-        }
+        check_project(&project)?;
         let flags = whole(&run.places, here, &self.rules)?;
         let rules = rules::load(
             &run.places,
@@ -323,6 +313,24 @@ impl Session {
             .try_for_each(|rule| run.record(Record::Ruled { rule, asked: false }))?;
         Ok(rules)
     }
+}
+
+fn check_project(project: &Path) -> Result<()> {
+    let unfit = |why: &'static str| Err(Error::invalid(why).with("folder", project.display()));
+    if project.parent().is_none()
+        || crate::view::NEVER_SHOWN
+            .iter()
+            .any(|own| project.starts_with(own))
+    {
+        return unfit("cannot start a run in this folder; change to the project's folder first");
+    }
+    if !real::metadata(project)
+        .could_not("inspect the run's project folder", project)?
+        .is_some_and(|found| found.is_dir())
+    {
+        return unfit("the run's project folder no longer exists; restore it, or drop the run");
+    }
+    Ok(())
 }
 
 /// Returns the view of a run, and a descriptor that is readable when real files have changed.

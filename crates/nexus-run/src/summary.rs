@@ -55,6 +55,9 @@ pub struct Summary {
     /// The agents whose conversations were saved outside the run.
     #[serde(default)]
     pub conversations_saved: BTreeSet<String>,
+    /// Whether the run is in place, so that the real files already have its changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_place: bool,
 }
 
 impl Summary {
@@ -212,6 +215,7 @@ impl Run {
                 .map(|path| self.shown(path))
                 .collect(),
             may_be_torn: self.may_be_torn(),
+            in_place: self.is_in_place(),
             notices: Vec::from_iter(
                 self.temporary_worktrees()
                     .into_iter()

@@ -15,6 +15,7 @@ use crate::location::RemotePath;
 mod enter;
 mod flags;
 mod hook;
+mod in_place;
 mod keeping;
 mod on_node;
 mod page;
@@ -22,6 +23,7 @@ mod reviewing;
 mod show;
 
 use flags::Flags;
+use in_place::PlaceFlags;
 use keeping::{Discard, Keep};
 use page::ReviewPage;
 use reviewing::Review;
@@ -49,6 +51,7 @@ Examples:
   nexus run keep amber-3 src README.md       Keep some of the changes
   nexus run keep amber-3 --branch            Put its work on the git branch nexus/amber-3
   nexus run drop amber-3                     Discard the rest
+  nexus run --in-place -- claude             Work without FUSE; a drop restores the folder
   nexus run --on nx:/project -- make         Work in a fork of a directory on a node"
 )]
 pub struct RunCommand {
@@ -61,6 +64,8 @@ pub struct RunCommand {
     /// folder
     #[arg(long, value_name = "nx:PATH")]
     on: Option<RemotePath>,
+    #[command(flatten)]
+    place: Box<PlaceFlags>,
     #[command(flatten)]
     flags: Box<Flags>,
     /// The program and its arguments
@@ -97,14 +102,15 @@ enum Action {
     /// Apply a run's changes to the real files, merging them with any edits and commits made since
     #[command(visible_alias = "apply")]
     Keep(Keep),
-    /// Revert the most recent keep of a run
+    /// Revert the most recent keep of a run, or the drop of a run in place
     Undo {
         name: String,
         /// Skip files in which the same lines were changed after the keep, and revert the others
         #[arg(long)]
         skip_conflicts: bool,
     },
-    /// Delete runs and discard the changes that were not kept
+    /// Delete runs and discard the changes that were not kept; a run in place restores its folder, and
+    /// stays until it is dropped again
     #[command(alias = "rm")]
     Drop(Discard),
     /// End the commands that are running in a run; its changes stay staged
@@ -191,6 +197,10 @@ impl RunCommand {
     async fn dispatch(self, app: &mut App) -> Result<()> {
         let has_options = self.name.is_some() || self.on.is_some() || self.flags.restrict()?;
         match (self.action, own_run()) {
+            (Some(_), _) if self.place.in_place => Err(Error::invalid(
+                "--in-place only starts a run, as in `nexus run --in-place --name NAME -- COMMAND`; \
+                 leave it out for the actions on that run",
+            )),
             (Some(_), _) if has_options => Err(Error::invalid(
                 "write the options after the action; to run a program that has the name \
                  of an action, put `--` before it",
@@ -206,6 +216,12 @@ impl RunCommand {
                  the current run, or exit the run first",
             )
             .with("run", own)),
+            (None, None) if self.place.in_place => {
+                let runs = Runs::new(Places::of_user()?);
+                self.place
+                    .begin(app, &runs, self.name, &self.flags, self.command)
+                    .await
+            }
             (None, None) => {
                 let runs = Runs::new(Places::of_user()?);
                 enter::begin(app, &runs, self.name, self.on, &self.flags, self.command).await

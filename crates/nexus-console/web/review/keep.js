@@ -10,7 +10,7 @@ import { notice, show } from "../ui/states.js";
 import { h, useState } from "../vendor/core.js";
 import { pathList } from "./leftovers.js";
 
-/** @typedef {{name: string, version: string, folder: string, running: boolean, files: import("./change-tree.js").Change[], commits: string[], notes: string[]}} Run */
+/** @typedef {{name: string, version: string, folder: string, running: boolean, in_place: boolean, files: import("./change-tree.js").Change[], commits: string[], notes: string[]}} Run */
 /** @typedef {{files: number, conflicts: {path: string, reason: string}[], lines: {mark: string, path: string, files: number}[], notes: string[]}} Outcome */
 
 /** @param {{run: Run, paths: string[], warnings: string[]}} props */
@@ -28,7 +28,7 @@ function KeepPreview({ run, paths, warnings }) {
   return [
     el(
       "p.muted",
-      "These changes are merged into your real files. ",
+      run.in_place ? "These changes stay in your folder. " : "These changes are merged into your real files. ",
       el("code", "nexus run undo"),
       " reverts the most recent keep.",
     ),
@@ -70,9 +70,9 @@ export function askToKeep(run, paths, withCommits) {
 }
 
 /** @type {(run: Run, paths: string[]) => void} */
-export const askToDrop = ({ version, commits }, paths) =>
+export const askToDrop = ({ version, commits, in_place }, paths) =>
   ask(`Drop the changes to ${count(paths.length, "file")}?`, {
-    text: `The run discards these changes${commits.length ? ", except in its commits" : ""}. Your real files stay as they are.`,
+    text: `The run discards these changes${commits.length ? ", except in its commits" : ""}. Your real files ${in_place ? "are restored" : "stay as they are"}.`,
     submit: "Drop",
     isDangerous: true,
     action: async () =>

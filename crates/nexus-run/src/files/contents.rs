@@ -159,6 +159,14 @@ impl Contents {
         }
     }
 
+    /// Adds a file that never changes, as a hard link where that is possible.
+    pub(crate) fn link(&self, path: &Path) -> io::Result<Content> {
+        match self.make(|second| fs::hard_link(path, second)) {
+            Ok((content, ())) => Ok(content),
+            Err(_) => self.copy(&File::open(path)?),
+        }
+    }
+
     pub(crate) fn open(&self, content: Content) -> io::Result<File> {
         open_quietly(File::options().read(true), &self.path(content))
     }

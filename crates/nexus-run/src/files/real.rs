@@ -5,12 +5,12 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{DirEntry, File, Metadata};
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, ResolveFlags, openat2, readlinkat};
+use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, ResolveFlags, openat, openat2, readlinkat};
 use rustix::io::Errno;
 
 use crate::file_state::{Body, FileState, Stamp, modified};
@@ -34,7 +34,32 @@ pub(crate) fn is_shared(path: &Path) -> bool {
 
 fn open_with(path: &Path, flags: OFlags) -> io::Result<File> {
     let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    Ok(openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)?.into())
+    match openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+        Err(Errno::NOSYS) => open_name_by_name(path, flags),
+        opened => Ok(opened?.into()),
+    }
+}
+
+/// Stands in for `openat2`, which gVisor and old kernels lack. A run in place works there.
+fn open_name_by_name(path: &Path, flags: OFlags) -> io::Result<File> {
+    let open = |above: Option<&OwnedFd>, name: &OsStr, flags: OFlags| {
+        openat(above.map_or(CWD, AsFd::as_fd), name, flags, Mode::empty())
+    };
+    let passing = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let (mut names, mut above) = (path.iter(), None::<OwnedFd>);
+    let last = names.next_back().ok_or(Errno::NOENT)?;
+    for name in names {
+        above = Some(open(above.as_ref(), name, passing)?);
+    }
+    Ok(open(above.as_ref(), last, flags)?.into())
+}
+
+pub(crate) fn lacks_openat2() -> bool {
+    let flags = OFlags::PATH | OFlags::CLOEXEC;
+    matches!(
+        openat2(CWD, "/", flags, Mode::empty(), ResolveFlags::empty()),
+        Err(Errno::NOSYS)
+    )
 }
 
 /// Opens a file for reading, without blocking if it has been replaced by a pipe.

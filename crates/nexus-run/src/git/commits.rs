@@ -56,7 +56,9 @@ impl Run {
         let mut known: Vec<String> = fetched.map(|(_, object)| object).collect();
         let real = layout::real_state(repository).could_not("read a git repository", repository)?;
         for (name, files) in [("pinned", pinned), ("real", real)] {
-            if files.contains_key(Path::new("HEAD")) {
+            // The real repository has the commits of a run in place.
+            let is_own = name == "real" && self.is_in_place();
+            if !is_own && files.contains_key(Path::new("HEAD")) {
                 known.extend(scratch.copy(name, &files)?.tips()?);
             }
         }

@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use nexus_kernel::{Error, Result};
 use tempfile::TempDir;
 
-use super::layout::{StateFiles, is_lock_file, is_state};
+use super::layout::{StateFiles, is_lock_file, is_state, real_state};
 use crate::failure::Context;
 use crate::file_state::FileState;
 use crate::files::contents;
@@ -98,16 +98,18 @@ impl Run {
         repository: &Path,
         side: fn(&Entry) -> Option<&FileState>,
     ) -> StateFiles {
-        let files = self
-            .state
-            .stage
-            .below(repository)
-            .filter_map(|(path, entry)| {
-                let path = path.strip_prefix(repository).ok()?;
-                let state = side(entry).filter(|_| is_state(path) && !is_lock_file(path))?;
-                Some((path.to_owned(), state.clone()))
-            });
-        files.collect()
+        // The stage of a run in place has only the state files that changed.
+        let unchanged = self.is_in_place().then(|| real_state(repository));
+        let mut files = unchanged.and_then(io::Result::ok).unwrap_or_default();
+        for (path, entry) in self.state.stage.below(repository) {
+            let path = path.strip_prefix(repository).unwrap_or(path);
+            match side(entry).filter(|_| is_state(path)) {
+                Some(state) => files.insert(path.to_owned(), state.clone()),
+                None => files.remove(path),
+            };
+        }
+        files.retain(|path, _| !is_lock_file(path));
+        files
     }
 
     /// Returns the run's files that are complete objects or packs.

@@ -63,6 +63,8 @@ pub(super) struct Policy<'a> {
     pub(super) overwrite: bool,
     pub(super) markers: bool,
     pub(super) is_dry_run: bool,
+    /// Whether a git object that exists is replaced like any file, because a command has damaged it.
+    pub(super) repairs_objects: bool,
     /// The settings that say which files are noise.
     pub(super) settings: Option<&'a Settings>,
 }
@@ -265,7 +267,8 @@ fn decide(
     if contents.are_same(path, found, to.as_ref())? {
         return Ok(Decision::Nothing);
     }
-    if git::is_object(path) && to.is_some() {
+    let is_repair = policy.repairs_objects && from.is_some() && found.is_some();
+    if git::is_object(path) && to.is_some() && !is_repair {
         return Ok(if found.is_some() {
             Decision::Nothing
         } else {

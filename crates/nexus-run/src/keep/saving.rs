@@ -43,6 +43,10 @@ impl Run {
     ///
     /// Fails if a real file cannot be written, or a rule file is invalid.
     pub fn save_agent_state(&mut self) -> Result<()> {
+        // Its agent has written the real files.
+        if self.is_in_place() {
+            return Ok(());
+        }
         let (settings, stage) = (self.settings()?, &self.state.stage);
         let paths = stage.entries().map(|(path, _)| path);
         let units = paths.filter(|path| {

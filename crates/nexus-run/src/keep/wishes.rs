@@ -128,6 +128,9 @@ impl Run {
     }
 
     pub(super) fn wishes(&self, selection: &Selection, as_branch: bool) -> Result<Wishes> {
+        if self.is_in_place() {
+            return Ok(self.changes_to_accept(selection));
+        }
         let stage = &self.state.stage;
         let pins = self.selected_repositories(selection, as_branch)?;
         let mut wishes = self.merge_repositories(&pins, as_branch)?;

@@ -29,6 +29,10 @@ pub(crate) struct Agent {
     pub(crate) conversation_tables: Vec<String>,
     /// The texts that a run shows at paths where no real file exists.
     pub(super) defaults: BTreeMap<String, String>,
+    /// The files that a run in place creates if they are missing, with their texts. The agent could not.
+    pub(super) needs: BTreeMap<String, String>,
+    /// If the agent has a sandbox that cannot start under Landlock, parts of the arguments that turn it off.
+    pub(super) unsandboxed_by: Vec<String>,
 }
 
 /// A part of an agent's state. If several match a path, the first counts.
@@ -59,5 +63,7 @@ impl Agent {
         self.guarded_tables.extend(more.guarded_tables);
         self.conversation_tables.extend(more.conversation_tables);
         self.defaults.extend(more.defaults);
+        self.needs.extend(more.needs);
+        self.unsandboxed_by.extend(more.unsandboxed_by);
     }
 }

@@ -1,6 +1,7 @@
 //! [`Settings`]: what files mean to the programs that use them, from `known.toml` and the user's rule file.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
@@ -37,6 +38,10 @@ pub(crate) struct Settings {
     has_agent_in_project: bool,
     /// The texts that a run shows at paths where no real file exists.
     pub(crate) defaults: Vec<(PathBuf, String)>,
+    /// The paths and patterns of noise, and of agents' folders and state.
+    side_patterns: Vec<PathBuf>,
+    /// The folders, and the files with their texts, that each agent needs in a run in place.
+    pub(crate) needed: Vec<(String, PathBuf, Option<String>)>,
 }
 
 impl Settings {
@@ -80,6 +85,9 @@ impl Settings {
                 (Role::KeptOnDrop, table.keep_on_drop),
             ] {
                 for text in texts {
+                    if role == Role::Noise {
+                        self.side_patterns.push(whole(&text)?);
+                    }
                     let is_anywhere = role == Role::Code && text.starts_with("**/");
                     self.roles.add(
                         &if is_anywhere {
@@ -136,6 +144,9 @@ impl Settings {
             for path in below(places, &folders, texts)? {
                 self.roles.add(&path, role)?;
                 self.parents.extend(path.ancestors().map(Path::to_owned));
+                if matches!(role, Role::AgentFolder | Role::State(..)) {
+                    self.side_patterns.push(path);
+                }
             }
         }
         for path in below(
@@ -160,6 +171,15 @@ impl Settings {
             let paths = below(places, &folders, std::slice::from_ref(path))?;
             self.defaults
                 .extend(paths.into_iter().map(|path| (path, text.clone())));
+        }
+        for (path, text) in &agent.needs {
+            for path in below(places, &folders, std::slice::from_ref(path))? {
+                self.needed
+                    .push((agent.name.clone(), path, Some(text.clone())));
+            }
+        }
+        for folder in folders {
+            self.needed.push((agent.name.clone(), folder, None));
         }
         Ok(())
     }
@@ -269,6 +289,40 @@ impl Settings {
         // Looking for the name first saves compiling the patterns.
         let mut names = self.agents.iter().map(|it| it.name.as_str());
         names.find(|name| text.contains(name) && self.is_program_of(name, program))
+    }
+
+    /// Returns the agent that a command starts with a sandbox which cannot start under Landlock.
+    pub(crate) fn agent_with_sandbox(&self, command: &[OsString]) -> Option<&str> {
+        let name = self.agent_of(Path::new(command.first()?))?;
+        let switches = &self
+            .agents
+            .iter()
+            .find(|it| it.name == name)?
+            .unsandboxed_by;
+        let is_off = command.iter().any(|word| {
+            let word = word.to_string_lossy();
+            switches.iter().any(|it| word.contains(it.as_str()))
+        });
+        (!switches.is_empty() && !is_off).then_some(name)
+    }
+
+    /// Returns the paths of noise, and of agents' folders and state. A pattern stands for what matches it now.
+    pub(crate) fn side_files(&self) -> Vec<PathBuf> {
+        let (mut paths, mut to_list) = (Vec::new(), BTreeSet::new());
+        for pattern in &self.side_patterns {
+            let literal: PathBuf = pattern.iter().take_while(|it| is_literal(it)).collect();
+            if literal == *pattern {
+                paths.push(literal);
+            } else {
+                to_list.insert(literal);
+            }
+        }
+        to_list.retain(|directory| !paths.iter().any(|it| directory.starts_with(it)));
+        for directory in to_list {
+            let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+            paths.extend(entries.map(|it| it.path()).filter(|it| self.is_noise(it)));
+        }
+        paths
     }
 
     pub(crate) fn is_program_of(&self, agent: &str, program: &Path) -> bool {

@@ -184,6 +184,43 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
     complete(rules)
 }
 
+/// Returns the rules that the user or the project has written, each with its file, and none of the built-in ones. Of
+/// several rules for a path, only the one that applies is returned.
+pub(crate) fn given(
+    places: &Places,
+    project: &Path,
+    of_run: &[Rule],
+) -> Result<Vec<(Rule, Option<PathBuf>)>> {
+    let (defaults, of_project) = (
+        places.config.join(DEFAULTS_FILE),
+        project.join(PROJECT_FILE),
+    );
+    let mut all = BTreeMap::<PathBuf, (Rule, Option<PathBuf>)>::new();
+    for file in [&defaults, &places.config.join(USER_FILE), &of_project] {
+        let mut rules = read(file, "", places, project)?;
+        if *file == defaults && !rules.is_empty() {
+            let built_in = parse(file, DEFAULTS)?.rules(places, project)?;
+            let is_same = |a: &Rule, b: &Rule| a.access == b.access && a.path == b.path;
+            rules.retain(|rule| !built_in.iter().any(|it| is_same(it, rule)));
+        }
+        for rule in rules {
+            // A project can only restrict access.
+            let earlier = all.get(&rule.path).map(|(it, _)| it.access);
+            if *file != of_project || rule.access.is_within(earlier.unwrap_or(Access::ReadOnly)) {
+                all.insert(rule.path.clone(), (rule, Some(file.clone())));
+            } else if earlier.is_some() || !rule.path.starts_with(project) {
+                return Err(only_restricts(rule.access, &rule.path).with("file", file.display()));
+            }
+        }
+    }
+    all.extend(
+        of_run
+            .iter()
+            .map(|rule| (rule.path.clone(), (rule.clone(), None))),
+    );
+    Ok(all.into_values().collect())
+}
+
 /// Reads the rules in a file, or those in the text `usual` if the file does not exist.
 fn read(file: &Path, usual: &str, places: &Places, project: &Path) -> Result<Vec<Rule>> {
     let parts = tables(file, usual, places, project)?.into_iter();
@@ -221,12 +258,16 @@ fn check_only_restricts(rules: &Rules, rule: &Rule) -> Result<()> {
         .find(|(path, access)| !access.is_within(rules.verdict(path, &|_| true).access))
     {
         None => Ok(()),
-        Some((path, access)) => Err(Error::invalid(
-            "a project's rules can only restrict access; pass this rule as a flag, or put \
-             it in your own run.toml",
-        )
-        .with("rule", format!("{access} {}", path.display()))),
+        Some((path, access)) => Err(only_restricts(access, path)),
     }
+}
+
+fn only_restricts(access: Access, path: &Path) -> Error {
+    Error::invalid(
+        "a project's rules can only restrict access; pass this rule as a flag, or put \
+         it in your own run.toml",
+    )
+    .with("rule", format!("{access} {}", path.display()))
 }
 
 /// Saves a prompt's answer in the user's rule file, so that it applies to later runs in the

@@ -238,7 +238,7 @@ fn command(
     Ok(command)
 }
 
-fn spawn(mut command: Command) -> Result<Pid> {
+pub(super) fn spawn(mut command: Command) -> Result<Pid> {
     match command.spawn() {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let message = "there is no such program, or a rule hides it";

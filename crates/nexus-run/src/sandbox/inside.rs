@@ -13,7 +13,7 @@ use rustix::thread::{self, CapabilitySet, CapabilitySets, UnshareFlags};
 
 use super::channel::{Channel, Message};
 use super::layout::Layout;
-use super::{LAUNCHER, commands, mounts, network};
+use super::{LAUNCHER, commands, mounts, network, supervisor};
 use crate::failure::Context;
 
 /// The capabilities that root retains, to manage the view's files and its own processes. They do
@@ -28,18 +28,22 @@ const ROOT_KEEPS: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::SETUID)
     .union(CapabilitySet::SETGID);
 
-/// Runs the sandbox if this process was started as one, and returns the exit code. Otherwise
+/// Runs the sandbox or a supervisor if this process was started as one, and returns the exit code. Otherwise
 /// returns `None`. A program that starts a [`Session`](crate::Session) must call this first, before
 /// it creates any threads.
 #[must_use]
 pub fn become_sandbox() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
-    arguments.next().filter(|name| name == LAUNCHER)?;
+    let work: fn(&Channel, &[OsString]) -> Result<ExitCode> = match arguments.next()?.to_str()? {
+        LAUNCHER => make,
+        supervisor::NAME => supervisor::supervise,
+        _ => return None,
+    };
     let Ok(channel) = stdin().as_fd().try_clone_to_owned().map(Channel) else {
         return Some(ExitCode::FAILURE);
     };
     Some(
-        make(&channel, &arguments.collect::<Vec<_>>()).unwrap_or_else(|error| {
+        work(&channel, &arguments.collect::<Vec<_>>()).unwrap_or_else(|error| {
             let _ = channel.send(&Message::of(&error), &[]);
             ExitCode::FAILURE
         }),
@@ -52,7 +56,8 @@ pub(super) fn forbidden(reason: &io::Error) -> String {
          container with --device /dev/fuse and --security-opt seccomp=unconfined, \
          apparmor=unconfined and systempaths=unconfined; on Ubuntu, load the AppArmor \
          profile deploy/apparmor/nexus; otherwise check the settings \
-         user.max_user_namespaces and kernel.unprivileged_userns_clone"
+         user.max_user_namespaces and kernel.unprivileged_userns_clone. \
+         `nexus run --in-place` needs no namespaces, but protects less"
     )
 }
 
@@ -76,7 +81,8 @@ fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
         .open("/dev/fuse")
         .could_not(
             "open the FUSE device: load its module (modprobe fuse), give this user access \
-         (package fuse3), or give the container the device (--device /dev/fuse)",
+         (package fuse3), or give the container the device (--device /dev/fuse); \
+         `nexus run --in-place` needs no FUSE, but protects less",
             "/dev/fuse",
         )?;
     mounts::mount_view(&layout.root.0, &device).map_err(refused)?;

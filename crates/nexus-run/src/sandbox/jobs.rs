@@ -13,8 +13,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// How long helpers of a command, such as MCP servers, get to end by themselves.
-const LINGERING: Duration = Duration::from_millis(100);
-const NAMES_MAX: usize = 10;
+pub(super) const LINGERING: Duration = Duration::from_millis(100);
+pub(super) const NAMES_MAX: usize = 10;
 
 fn checked(answer: i32) -> io::Result<i32> {
     if answer < 0 {

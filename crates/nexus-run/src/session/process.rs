@@ -26,20 +26,31 @@ pub(super) type Signals = SignalsInfo<WithRawSiginfo>;
 
 /// Returns the variables of a command. Of two with the same name, the later one counts.
 pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsString)> {
+    let mut all = variables(run, Path::new(PROGRAM_INSIDE), has_terminal);
+    all.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR".into(), "/tmp".into())));
+    all
+}
+
+/// The same without a sandbox. `program` is where the command finds `nexus`.
+pub(super) fn variables(
+    run: &str,
+    program: &Path,
+    has_terminal: bool,
+) -> Vec<(OsString, OsString)> {
     let mut path =
         std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
     path.push(":");
-    path.push(parent(Path::new(PROGRAM_INSIDE)));
+    path.push(parent(program));
     // Withhold the API key, with which a command could change a node's files directly.
     let mut variables: Vec<_> = std::env::vars_os()
         .filter(|(name, _)| name != "NEXUS_API_KEY" && name != super::job::VARIABLE)
         .collect();
     variables.extend([(RUN_VARIABLE.into(), run.into()), ("PATH".into(), path)]);
-    variables.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR".into(), "/tmp".into())));
     if has_terminal {
         // Bash runs this before each prompt, which creates a point after every command.
         let point = format!(
-            r#"HISTTIMEFORMAT= history 1 | {{ read -r _ typed; {PROGRAM_INSIDE} run point -- "$typed"; }}"#
+            r#"HISTTIMEFORMAT= history 1 | {{ read -r _ typed; '{}' run point -- "$typed"; }}"#,
+            program.display()
         );
         variables.push(("PROMPT_COMMAND".into(), point.into()));
     }

@@ -36,11 +36,19 @@ use crate::view::{View, ViewFilesystem, watcher};
 /// The number of threads that serve FUSE requests. Each pending prompt occupies one.
 const THREADS: usize = 4;
 /// How often the real repositories and the time limit are checked, and new hosts are logged.
-const TICK: Duration = Duration::from_millis(250);
+pub(super) const TICK: Duration = Duration::from_millis(250);
 /// The number of ticks after which all traffic is logged.
 const TRAFFIC_TICKS: u64 = 60;
 /// The exit status after the time limit, as with `timeout`.
-const TIMED_OUT: u8 = 124;
+pub(super) const TIMED_OUT: u8 = 124;
+pub(super) const OUT_OF_TIME: &str = "the command was stopped because it reached the limit of time";
+
+pub(super) fn abandoned(names: &[String]) -> String {
+    format!(
+        "these background processes were ended with the run: {}",
+        names.join(", ")
+    )
+}
 
 pub(super) struct CommandServices<'a> {
     pub(super) view: &'a Arc<Mutex<Option<View>>>,
@@ -169,7 +177,7 @@ impl CommandServices<'_> {
         match message {
             Message::Waiting => self.say(&format!("the command has ended; waiting for the others in this run, which `nexus run stop {}` ends", self.name)),
             Message::Stopped => self.terminal.iter().for_each(|terminal| terminal.suspend()),
-            Message::Abandoned(names) => self.notice(&format!("these background processes were ended with the run: {}", names.join(", "))),
+            Message::Abandoned(names) => self.notice(&abandoned(&names)),
             _ => {}
         }
     }
@@ -229,7 +237,7 @@ impl CommandServices<'_> {
                 Some(over) if over > GRACE && is_late => sandbox.close(),
                 Some(_) if !is_late => {
                     is_late = true;
-                    self.notice("the command was stopped because it reached the limit of time");
+                    self.notice(OUT_OF_TIME);
                     sandbox.signal(libc::SIGTERM);
                 }
                 _ => {}

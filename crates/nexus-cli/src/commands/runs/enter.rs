@@ -37,6 +37,19 @@ pub(super) async fn begin(
         None => None,
     };
     let run = runs.begin(&name, &here()?, fork)?;
+    run_first(app, runs, run, session, flags, is_named).await
+}
+
+/// Runs the first command of a new run. A run without a name of the user's is dropped if it changed nothing.
+pub(super) async fn run_first(
+    app: &mut App,
+    runs: &Runs,
+    run: Run,
+    session: Session,
+    flags: &Flags,
+    is_named: bool,
+) -> Result<()> {
+    let name = run.name().to_owned();
     let Ended {
         summary, took, run, ..
     } = first(app, run, runs, session).await?;

@@ -10,7 +10,7 @@ use nexus_run::{
 };
 
 use super::show::{self, Direction};
-use super::{drop_run, here, on_node};
+use super::{drop_run, here, in_place, on_node};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{count, printable};
@@ -178,7 +178,7 @@ pub(super) struct Discard {
     #[arg(long)]
     everything: bool,
     /// Do not ask about commits, worktrees and logins that exist only in the run, and also delete a run whose keep was
-    /// interrupted; the real files are left as they are
+    /// interrupted; the real files are left as they are. For a run in place, overwrite your conflicting changes
     #[arg(long)]
     force: bool,
 }
@@ -226,8 +226,17 @@ impl Discard {
     }
 
     async fn drop(&self, app: &mut App, runs: &Runs, name: &str) -> Result<()> {
-        // `drop_run` reports why a run cannot be opened, or drops it anyway if it is unreadable.
-        if let Ok(mut run) = runs.take(name) {
+        if runs.is_in_place(name) {
+            if self.everything {
+                return Err(Error::invalid(
+                    "a run in place has no copy of agents' conversations and caches; leave out --everything",
+                ));
+            }
+            if in_place::restore(app, runs, name, self.force)? {
+                return Ok(());
+            }
+        } else if let Ok(mut run) = runs.take(name) {
+            // Otherwise `drop_run` reports why the run cannot be opened, or drops it if it is unreadable.
             if self.everything {
                 self.confirm(&run)?;
                 for it in run.withdraw_agent_state()? {
@@ -327,6 +336,8 @@ fn names_of_project(runs: &Runs) -> Result<Vec<String>> {
                 "{} stays, because a command is running in it",
                 run.name
             )),
+            // Each has built on the earlier ones, so the newest is reverted first.
+            _ if run.in_place => names.insert(0, run.name),
             _ => names.push(run.name),
         }
     }

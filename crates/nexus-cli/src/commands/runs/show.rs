@@ -35,6 +35,8 @@ pub(super) enum Direction {
     Keep,
     DryRun,
     Undo,
+    /// The drop of a run in place.
+    Drop,
 }
 
 /// Prints the summary after a command has exited. The text goes to standard error, so that standard
@@ -119,6 +121,11 @@ fn whole(summary: &Summary, took: Option<Duration>, advice: Advice, style: Style
     text.extend(network(summary));
     text.extend(summary.notices.iter().cloned());
     if advice == Advice::Given && !summary.lines.is_empty() {
+        if summary.in_place {
+            text.push(
+                "these changes are already in the folder, and a drop reverts them".to_owned(),
+            );
+        }
         text.push(format!("keep it: nexus run keep {name}   look: nexus run diff {name}   drop it: nexus run drop {name}"));
     }
     text.join("\n")
@@ -199,7 +206,7 @@ fn traffic(traffic: &Traffic) -> String {
 
 fn network(summary: &Summary) -> Vec<String> {
     let mut text = Vec::new();
-    if summary.network_is_open {
+    if summary.network_is_open && !summary.in_place {
         text.push("the network was open, and what was sent cannot be undone; --net and --allow-host restrict it".to_owned());
     }
     let (mut reached, refused): (Vec<_>, Vec<_>) =
@@ -252,9 +259,11 @@ pub(super) fn list(app: &mut App, runs: &[Listed]) -> Result<()> {
             State::Interrupted => "interrupted",
             State::HalfKept => "half kept",
             State::Kept => "kept",
+            State::Dropped => "dropped",
             State::Unreadable => "unreadable",
         };
         let (files, time) = (count(run.files, "file"), style.time(Timestamp(run.begun)));
+        let place = if run.in_place { " (in place)" } else { "" };
         let command = printable(&run.command);
         let doing = run
             .last_activity
@@ -266,7 +275,7 @@ pub(super) fn list(app: &mut App, runs: &[Listed]) -> Result<()> {
             format!("  ({activity} {} ago)", length(ago))
         });
         format!(
-            "{:width$}  {state:11}  {files:>11}  {time}  {}  {command:.COMMAND_WIDTH$}{doing}",
+            "{:width$}  {state:11}  {files:>11}  {time}  {}{place}  {command:.COMMAND_WIDTH$}{doing}",
             run.name, run.project
         )
     })
@@ -360,6 +369,16 @@ fn conclusion(name: &str, outcome: &Outcome, way: Direction) -> String {
             format!("this would keep {files} of {name}; nothing was changed")
         }
         (Direction::DryRun, false) => format!("nothing would be kept: {ways}"),
+        (Direction::Drop, true) => format!(
+            "restored {files}   undo it: nexus run undo {name}   delete the run: nexus run drop {name}"
+        ),
+        (Direction::Drop, false) => format!(
+            "nothing was restored: `nexus run keep {name} PATH` exempts a file from the drop, and --force \
+             overwrites your changes, which an undo brings back"
+        ),
+        (Direction::Undo, true) if outcome.in_place => {
+            format!("the changes of {name} are in the folder, and can be kept or dropped again")
+        }
         (Direction::Undo, true) => {
             format!("reverted {files}; the changes are staged in {name} again")
         }

@@ -107,6 +107,7 @@ fn changes(overview: &Overview) -> Value {
         "version": overview.version,
         "folder": overview.folder,
         "running": overview.running,
+        "in_place": overview.in_place,
         "files": files,
         "commits": review.commits,
         "notes": notes,

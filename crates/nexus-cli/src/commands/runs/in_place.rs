@@ -1,0 +1,68 @@
+//! `nexus run --in-place`: starts a run whose command changes the real files, and drops such a run.
+
+use std::ffi::OsString;
+
+use clap::Args;
+use nexus_client::{Kind, Result};
+use nexus_run::{BASELINE_BYTES_MAX, OnConflict, Reply, Runs};
+
+use super::flags::Flags;
+use super::show::{self, Direction};
+use super::{enter, here};
+use crate::app::App;
+use crate::format::parse_size;
+use crate::report;
+
+#[derive(Args, Debug)]
+pub(super) struct PlaceFlags {
+    /// Let the command change the real folder, and save a baseline that a drop restores; this needs
+    /// neither FUSE nor user namespaces, and protects less
+    #[arg(long, conflicts_with = "on")]
+    pub(super) in_place: bool,
+    /// The maximum size of the baseline; a file above a 32nd of it is not protected [default: 4GiB]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, requires = "in_place")]
+    max_baseline: Option<u64>,
+}
+
+impl PlaceFlags {
+    pub(super) async fn begin(
+        &self,
+        app: &mut App,
+        runs: &Runs,
+        name: Option<String>,
+        flags: &Flags,
+        command: Vec<OsString>,
+    ) -> Result<()> {
+        let (is_named, session) = (name.is_some(), flags.session(command)?);
+        let name = name.unwrap_or_else(|| runs.free_name());
+        let baseline_max = self.max_baseline.unwrap_or(BASELINE_BYTES_MAX);
+        let run = runs.begin_in_place(&name, &here()?, baseline_max)?;
+        enter::run_first(app, runs, run, session, flags, is_named).await
+    }
+}
+
+/// Reverts the changes of a run in place. Returns whether there were any, in which case the run must stay.
+pub(super) fn restore(app: &mut App, runs: &Runs, name: &str, force: bool) -> Result<bool> {
+    let on_conflict = match force {
+        true => OnConflict::Overwrite,
+        false => OnConflict::Stop,
+    };
+    let restored = runs
+        .take(name)
+        .and_then(|mut run| run.restore_baseline(on_conflict));
+    match restored {
+        Ok(None) => Ok(false),
+        Ok(Some(outcome)) => {
+            show::outcome(app, name, &Reply::Outcome(outcome), Direction::Drop).map(|()| true)
+        }
+        // The folder is gone, or the journal is damaged.
+        Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Unsupported) => {
+            if !force {
+                return Err(error.with("otherwise", "--force deletes the run and restores nothing"));
+            }
+            report::warn(&format!("nothing was restored: {error}"));
+            Ok(false)
+        }
+        Err(error) => Err(error),
+    }
+}
