@@ -15,6 +15,7 @@ mod databases;
 mod git;
 mod git_model;
 mod harm;
+mod in_place;
 mod jobs;
 mod keeping;
 mod kills;

@@ -13,6 +13,7 @@ use crate::report::{Report, time};
 use crate::zone::{folder, path};
 
 mod agents;
+mod in_place;
 mod online;
 mod shell;
 
@@ -46,6 +47,7 @@ pub(crate) fn run(report: &mut Report, node: &Path, files: usize, rows: &[String
         "keep",
         "build",
         "large",
+        "in-place",
     ]
     .map(String::from);
     for row in if rows.is_empty() { &all } else { rows } {
@@ -58,6 +60,7 @@ pub(crate) fn run(report: &mut Report, node: &Path, files: usize, rows: &[String
             "keep" => bench.keep()?,
             "build" => bench.build()?,
             "large" => bench.large(files)?,
+            "in-place" => bench.in_place()?,
             _ => bail!("there is no row {row:?}; there are {}", all.join(", ")),
         }
     }

@@ -85,3 +85,17 @@ fn a_keep_that_is_killed_leaves_old_or_new_and_goes_on() {
         }
     }
 }
+
+#[test]
+fn a_drop_in_place_that_is_killed_goes_on() {
+    super::in_place::as_user(
+        r#"mkdir gone swap; for file in one two gone/a swap/a; do echo old > $file; done; save
+        place r 'echo new > one; echo new > two; rm -r gone swap; echo new > swap; mkdir made; echo new > made/a'
+        new=$(tree .)
+        for moment in fchmod:2 renameat:2 mkdirat:2 unlinkat:2; do
+            if strace -o /dev/null -e "inject=/^${moment%:*}2?\$:signal=KILL:when=${moment#*:}" nexus run drop r; then exit 1; fi
+            has "$(nexus run list)" interrupted; nexus run drop r; restored
+            nexus run undo r; same "$(tree .)" "$new"
+        done"#,
+    );
+}

@@ -13,7 +13,9 @@ fn what_keeps_a_run_from_starting_is_named() {
         refused "no such run" nexus run keep nobody
         refused "change to the project" sh -c 'cd / && nexus run -- true'
         refused "modprobe fuse" unshare --mount sh -c 'mount -t tmpfs none /dev && exec nexus run -- true'
+        has "$said" "nexus run --in-place"
         refused "max_user_namespaces" unshare -Ur sh -c 'echo 0 > /proc/sys/user/max_user_namespaces && exec nexus run -- true'
+        has "$said" "nexus run --in-place"
         has "$(nexus run -- true 2>&1)" "changed nothing"
         same "$(nexus run list)" """#,
     );
