@@ -184,7 +184,7 @@ fn an_agent_works_in_place_and_its_work_is_dropped() {
     for agent in [CLAUDE, CODEX, unsandboxed] {
         agent.drive(ORDINARY_USER,
             r#"cp /mnt/hooks/claude-code.json ~/.claude/settings.json; cp /mnt/hooks/codex.json ~/.codex/hooks.json; cp -a . /mnt/copy
-            play zebra 'rm b' '/mnt/bin/nexus run back r 1' 'echo good > c' 'echo bad >> ~/.gitconfig'; play okapi
+            play zebra 'rm b' '/mnt/bin/nexus run back r 0' 'echo good > c' 'echo bad >> ~/.gitconfig'; play okapi
             nexus run --in-place --name r -- $start zebra; has "$(seen zebra)" 'D b\nIf any'
             same "$(git status -s)" '?? c'; has "$(nexus run diff r)" +good; lacks "$(cat ~/.gitconfig)" bad
             nexus run drop r; diff -r -x .git /mnt/copy .; git fsck --strict; $resume okapi; has "$(seen okapi)" zebra"#);

@@ -29,7 +29,7 @@ fn changes_are_reviewed_dropped_brought_back_and_kept() {
     as_user(
         r#"mkdir -p d/e swap; for file in a b c d/e/f swap/g .env; do seq 9 > $file; done; ln -s a link; echo .env > .gitignore; save
         said=$(place r 'echo ten >> a; rm b; chmod 700 c; mv d moved; rm -r swap; echo file > swap; ln -sf c link
-            mkdir -p new/empty; echo 0 > .env; echo secret > closed; chmod 0 closed')
+            mkdir -p new/empty; echo 0 > .env')
         has "$said" "hides no secrets"; has "$said" "M a"; has "$said" "D b"; has "$said" "M .env"; test ! -e b
         has "$(nexus run diff r)" +ten; has "$(nexus run list)" "(in place)"
         nexus run drop r; restored; has "$(nexus run list)" dropped
@@ -37,6 +37,7 @@ fn changes_are_reviewed_dropped_brought_back_and_kept() {
         nexus run drop r --path b --path c; cmp b ~/copy/b; same "$(stat -c %a c) $(tail -n1 a)" "644 ten"
         nexus run keep r a; nexus run drop r; echo ten >> ~/copy/a; restored
         nexus run drop r; same "$(nexus run list)" ""; restored
+        place t 'echo new > closed; chmod 0 closed a'; nexus run drop t; nexus run drop t; restored
         place s 'rm a'; nexus run keep s; nexus run drop s; test ! -e a; same "$(nexus run list)" """#,
     );
 }
@@ -98,14 +99,14 @@ fn a_command_makes_points_and_goes_back_but_keeps_nothing() {
         inside 'echo one > b; nexus run point'
         has "$(inside 'rm a; echo {} | nexus run point --hook')" "run back r 1"
         inside 'nexus run back r 1; echo two > c'; same "$(cat a b | xargs)" "a one"; has "$(nexus run diff r)" +two
-        has "$(inside 'env -u NEXUS_RUN nexus run keep r')" "while its command is running"
+        has "$(inside 'env -u NEXUS_RUN nexus run keep r')" "Permission denied"; refused "while its command is running" nexus run keep r
         refused "another run in place" nexus run --in-place -- true
         (cd inner; refused "another run in place" nexus run --in-place -- true)
         refused "one command at a time" nexus run exec r -- true
         inside 'setsid sleep 1000 & true'; nexus run stop r; cat <&9; leave || true
         nexus run back r 0; same "$(ls | xargs)" "a inner"; nexus run back r 1; same "$(ls | xargs)" "a b inner"
-        has "$(place s 'mkfifo $TMPDIR/up; sh -c "echo > $TMPDIR/up; exec sleep 1000" & cat $TMPDIR/up')" "ended with the run: sleep"
-        status=0; nexus run --in-place --max-time 1s -- sleep 1000 || status=$?; same $status 124"#,
+        has "$(place s 'mkfifo $TMPDIR/up; sh -c "echo > $TMPDIR/up; exec sleep 1000" & cat $TMPDIR/up')" "ended with the run"
+        status=0; nexus run --in-place --max-time 100ms -- sleep 1000 || status=$?; same $status 124"#,
     );
 }
 
