@@ -45,7 +45,7 @@ pub(crate) enum Body {
 
 /// A fingerprint that detects changes to a real file. It omits the ctime, which also changes when a
 /// hard link is added or removed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 pub(crate) struct Stamp {
     ino: u64,
     pub(crate) size: u64,
@@ -53,6 +53,14 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
+    pub(crate) fn new(ino: u64, size: u64, modified: i64) -> Self {
+        Self {
+            ino,
+            size,
+            modified,
+        }
+    }
+
     pub(crate) fn of(metadata: &Metadata) -> Self {
         Self {
             ino: metadata.ino(),
