@@ -22,6 +22,7 @@ mod federation;
 mod feed;
 mod file_servers;
 mod finding;
+mod folders;
 mod forked_links;
 mod generated;
 mod habits;

@@ -231,6 +231,8 @@ commands! {
     Mount(mount::Mount),
     /// Unmount a zone
     Umount(mount::Umount),
+    /// Keep a plain local folder in step with a directory, without a mount
+    Folder(crate::commands::folder::FolderCommand),
     /// Attach external buckets and folders to the tree
     #[command(name = "stores", aliases = ["store", "mount-store"])]
     MountStore(mount_store::MountStore),

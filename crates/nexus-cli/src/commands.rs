@@ -20,6 +20,7 @@ pub(crate) mod diff;
 pub(crate) mod doctor;
 pub(crate) mod edit;
 pub(crate) mod erase;
+pub(crate) mod folder;
 pub(crate) mod grep;
 pub(crate) mod history;
 pub(crate) mod hooks;

@@ -26,7 +26,7 @@ const TOPICS: [Topic; 8] = [
         name: "setup",
         heading: "Getting started",
         everyday: "run status console mount mcp",
-        others: "umount login profile whoami health completions",
+        others: "folder umount login profile whoami health completions",
     },
     Topic {
         name: "files",

@@ -13,6 +13,7 @@ mod commands;
 mod connection;
 mod etag;
 mod exit;
+mod folder;
 mod format;
 mod habits;
 mod help;

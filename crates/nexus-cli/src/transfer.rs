@@ -18,10 +18,11 @@ mod tasks;
 mod tree_writer;
 mod upload;
 
-pub(crate) use common::Summary;
+pub(crate) use common::{SMALL_BYTES_MAX, Summary, no_attributes};
 pub(crate) use download::{Download, download};
-pub(crate) use exclusions::Exclusions;
+pub(crate) use exclusions::{Exclusions, is_data_folder};
 pub(crate) use export::{Export, export};
 pub(crate) use import::import;
 pub(crate) use progress::Progress;
+pub(crate) use tasks::{blocking, resume_panic};
 pub(crate) use upload::upload;

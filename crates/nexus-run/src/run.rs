@@ -357,6 +357,23 @@ impl Run {
                 .is_some_and(|boot| *boot != clock::boot())
     }
 
+    /// Records a command that has run without a view, in a [plain folder](crate::Runs::plain_folder).
+    ///
+    /// # Errors
+    ///
+    /// Fails if the journal cannot be written.
+    pub fn note_command(&mut self, words: &[std::ffi::OsString], status: u8) -> Result<()> {
+        let words = Vec::from_iter(words.iter().map(|word| word.to_string_lossy()));
+        self.record(Record::Entered {
+            command: words.join(" "),
+            boot: clock::boot(),
+            filtered: false,
+        })?;
+        self.record(Record::Left {
+            status: Some(status),
+        })
+    }
+
     pub(crate) fn settings(&self) -> Result<&Arc<Settings>> {
         if let Some(settings) = self.settings.get() {
             return Ok(settings);

@@ -117,6 +117,28 @@ impl Runs {
         self.places.runs.join(".mounts").join(name)
     }
 
+    /// Returns the folder into which a run on a node is cloned if it works without a mount.
+    #[must_use]
+    pub fn plain_folder(&self, name: &str) -> PathBuf {
+        self.places.runs.join(".folders").join(name)
+    }
+
+    /// Creates the [plain folder](Self::plain_folder) of a run, for this user alone.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the folder cannot be created.
+    pub fn create_plain_folder(&self, name: &str) -> Result<PathBuf> {
+        let folder = self.plain_folder(name);
+        let verb = "create the run's folder (set XDG_DATA_HOME to store runs elsewhere)";
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&folder)
+            .could_not(verb, &folder)?;
+        Ok(folder)
+    }
+
     /// Creates a run for the project that contains `here`, which must be free of symbolic links.
     /// With a fork, `here` itself is the project.
     ///

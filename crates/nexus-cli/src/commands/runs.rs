@@ -15,6 +15,7 @@ use crate::location::RemotePath;
 mod enter;
 mod flags;
 mod hook;
+mod in_folder;
 mod keeping;
 mod on_node;
 mod page;
@@ -61,6 +62,10 @@ pub struct RunCommand {
     /// folder
     #[arg(long, value_name = "nx:PATH")]
     on: Option<RemotePath>,
+    /// With --on, work in a plain clone of the fork and push it afterwards; this needs no FUSE, and
+    /// has no sandbox
+    #[arg(long, requires = "on")]
+    in_folder: bool,
     #[command(flatten)]
     flags: Box<Flags>,
     /// The program and its arguments
@@ -176,7 +181,8 @@ impl RunCommand {
         matches!(
             self.action,
             None | Some(Action::Shell { .. } | Action::Exec { .. })
-        ) && own_run().is_none()
+        ) && !self.in_folder
+            && own_run().is_none()
     }
 
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
@@ -207,6 +213,10 @@ impl RunCommand {
             )
             .with("run", own)),
             (None, None) => {
+                if let Some(on) = self.on.as_ref().filter(|_| self.in_folder) {
+                    let run = in_folder::run(app, self.name, on, &self.flags, self.command);
+                    return Box::pin(run).await;
+                }
                 let runs = Runs::new(Places::of_user()?);
                 enter::begin(app, &runs, self.name, self.on, &self.flags, self.command).await
             }
@@ -368,6 +378,7 @@ async fn drop_run(app: &mut App, runs: &Runs, name: &str, force: bool) -> Result
     if let Ok(Some(fork)) = runs.fork(name) {
         let _unused = runs.take(name)?;
         on_node::remove(app, runs, name, &fork).await?;
+        in_folder::remove(&runs.plain_folder(name))?;
     }
     runs.drop(name, force)
 }

@@ -9,7 +9,7 @@ use crate::location::if_found;
 use crate::mounts;
 
 /// A file of up to this size is sent in one piece. A larger file is streamed.
-pub(super) const SMALL_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const SMALL_BYTES_MAX: u64 = 1 << 20;
 /// The number of entries that one request lists.
 const PAGE: u32 = 1000;
 
@@ -117,7 +117,7 @@ pub(super) fn whole_tree(at: At) -> ListOptions {
     }
 }
 
-pub(super) fn no_attributes() -> Error {
+pub(crate) fn no_attributes() -> Error {
     Error::unsupported(
         "the node's listing has no file attributes; use a client of the same version as the node",
     )

@@ -219,7 +219,7 @@ fn tracked_in(top: &Path) -> HashSet<PathBuf> {
         .collect()
 }
 
-fn is_data_folder(folder: &Path) -> bool {
+pub(crate) fn is_data_folder(folder: &Path) -> bool {
     let (file, mut start) = (folder.join("FORMAT"), [0; DATA_FOLDER.len()]);
     file.is_file()
         && std::fs::File::open(file)

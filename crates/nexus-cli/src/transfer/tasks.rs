@@ -60,12 +60,12 @@ impl Tasks {
 }
 
 /// Runs a closure on the blocking thread pool.
-pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|failure| resume_panic(failure))
 }
 
 /// Resumes the panic of a spawned task in the current task.
-pub(super) fn resume_panic(failure: JoinError) -> ! {
+pub(crate) fn resume_panic(failure: JoinError) -> ! {
     std::panic::resume_unwind(failure.into_panic())
 }

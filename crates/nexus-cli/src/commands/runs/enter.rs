@@ -158,7 +158,9 @@ async fn first(app: &mut App, run: Run, runs: &Runs, session: Session) -> Result
 
 async fn start(app: &mut App, run: Run, runs: &Runs, session: Session) -> Result<Ended> {
     let ended = match run.fork().cloned() {
-        Some(fork) => on_node::session(app, runs, run, &fork, session).await?,
+        Some(fork) => on_node::session(app, runs, run, &fork, session)
+            .await
+            .map_err(super::in_folder::name_flag)?,
         None => session.run(run)?,
     };
     app.exit = Exit::Of(ended.status);

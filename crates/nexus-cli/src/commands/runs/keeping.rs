@@ -85,6 +85,7 @@ impl Keep {
                     "a run on a node is merged as a whole; leave out --patch, --branch and --markers",
                 ));
             }
+            super::in_folder::warn_if_left(runs, &name);
             on_node::merge(app, fork, &options).await?;
             if app.exit != Exit::Ok || !options.paths.is_empty() || run.summary()?.lines.is_empty()
             {
