@@ -124,7 +124,9 @@ fn on_node(http: &Http) -> Files {
     for entry in listing["entries"].as_array().expect("a list") {
         let path = entry["path"].as_str().expect("a path");
         if entry["kind"] == "file" {
-            files.insert(path[3..].to_owned(), http.read(path).ok().text());
+            // The last commit of a killed pass may arrive after the listing.
+            let file = Some(http.read(path)).filter(|it| it.status == 200);
+            files.extend(file.map(|it| (path[3..].to_owned(), it.text())));
         } else if entry["kind"] == "directory" {
             files.insert(format!("{}/", &path[3..]), String::new());
         }

@@ -49,7 +49,7 @@ fn after_a_failed_push_the_folder_stays() {
     let (advice, _) = advice.split_once('`').unwrap();
 
     let node = home.start();
-    nexus(&node.cli(), &advice.replace('\'', ""));
+    nexus(&node.cli(), advice);
     assert_eq!(node.http().read("/p.run-one/b").ok().text(), "work\n");
 }
 

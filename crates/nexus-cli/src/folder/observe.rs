@@ -102,7 +102,8 @@ impl Folder {
         let is_current = is_known && self.follow().await?;
         let age = now.saturating_sub(self.state.listed);
         if !is_current || !(0..LISTING_EVERY_NANOS).contains(&age) {
-            self.state.listed = 0;
+            // If the listing fails, the next pass must try it again.
+            self.is_dirty |= std::mem::take(&mut self.state.listed) != 0;
             self.list_again().await?;
             self.state.listed = now;
         }
@@ -177,6 +178,11 @@ impl Folder {
     async fn apply(&mut self, zone: &str, page: TreeDiffPage) -> Result<bool> {
         if page.changes.is_empty() {
             return Ok(true);
+        }
+        // A comparison does not show that the top itself was replaced.
+        let top = self.client.stat(&self.state.directory, At::latest()).await;
+        if !top.is_ok_and(|it| it.created.0 == self.state.identity.1) {
+            return Ok(false);
         }
         let (mut gone, mut mounts) = (Vec::<String>::new(), Vec::<String>::new());
         let mut listing = Listing::new();
