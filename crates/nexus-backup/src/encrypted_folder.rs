@@ -3,9 +3,9 @@
 
 use std::fs;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -171,10 +171,15 @@ impl ObjectStore for Files {
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
         let file = self.0.at(key.as_str(), |path| fs::metadata(path)).await?;
+        let since = file
+            .modified()
+            .ok()
+            .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+        let seconds = since.map_or(0, |since| since.as_secs().cast_signed());
         Ok(ObjectMeta {
             key: key.clone(),
             size: file.len(),
-            modified: Timestamp(file.mtime().saturating_mul(1_000_000_000)),
+            modified: Timestamp(seconds.saturating_mul(1_000_000_000)),
         })
     }
 

@@ -1,10 +1,9 @@
 //! Backup storage in a local folder. Backups contain secrets, so files and folders are created
 //! readable only by their owner.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -13,6 +12,7 @@ use nexus_encryption::ENCRYPTED_ROOT;
 use nexus_kernel::{Error, Kind, Result};
 
 use crate::names::{FOLDER_LOCK, LOCKS, PARTIAL, ROOT};
+use crate::os::{create_private_folder, open_private, sync_folder};
 use crate::storage::{Storage, in_use};
 
 pub(crate) struct Folder(pub(crate) PathBuf);
@@ -62,7 +62,14 @@ impl Storage for Folder {
         let base = self.0.clone();
         self.at(folder, move |path| {
             let (files, _) = walk(path)?;
-            let key = |file: &PathBuf| Some(file.strip_prefix(&base).ok()?.to_str()?.to_owned());
+            let key = |file: &PathBuf| {
+                Some(
+                    file.strip_prefix(&base)
+                        .ok()?
+                        .to_str()?
+                        .replace(MAIN_SEPARATOR, "/"),
+                )
+            };
             Ok(files.iter().filter_map(key).collect())
         })
         .await
@@ -82,15 +89,13 @@ impl Storage for Folder {
             let (_, mut folders) = walk(path)?;
             folders.extend(walk(&path.with_file_name(ENCRYPTED_ROOT))?.1);
             for folder in &folders {
-                File::open(folder)?.sync_all()?;
+                sync_folder(folder)?;
             }
             // The first backup may have created the destination and its ancestors, so flush those
             // too. An ancestor that this user cannot open or flush must have existed before.
             let (destination, mut above) = (path.parent(), path.ancestors().skip(2));
-            destination
-                .map(|folder| File::open(folder)?.sync_all())
-                .transpose()?;
-            _ = above.try_for_each(|folder| File::open(folder)?.sync_all());
+            destination.map(sync_folder).transpose()?;
+            _ = above.try_for_each(sync_folder);
             Ok(())
         })
         .await
@@ -114,14 +119,9 @@ impl Storage for Folder {
 
 fn create(path: &Path) -> io::Result<File> {
     if let Some(folder) = path.parent() {
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(folder)?;
+        create_private_folder(folder)?;
     }
-    let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    options.open(path)
+    open_private(path, File::options().write(true).truncate(true))
 }
 
 /// Returns the files and the folders below `top`. The folders include `top` itself if it exists.

@@ -26,6 +26,10 @@ mod folder;
 mod input;
 mod manifest;
 mod names;
+#[doc(hidden)]
+#[cfg_attr(unix, path = "os/unix.rs")]
+#[cfg_attr(windows, path = "os/windows.rs")]
+pub mod os;
 mod reading;
 mod repository;
 mod salvage;

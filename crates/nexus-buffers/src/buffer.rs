@@ -1,11 +1,6 @@
 //! [`Buffer`], which is filled once and then shared as `Bytes`.
 
-use std::fs::File;
-use std::io;
-
 use bytes::Bytes;
-use rustix::buffer::spare_capacity;
-use rustix::io::pread;
 
 use crate::arena::Block;
 
@@ -77,7 +72,11 @@ impl Buffer {
     /// # Errors
     ///
     /// If the read fails or is interrupted.
-    pub fn extend_from_file(&mut self, file: &File, at: u64) -> io::Result<usize> {
+    #[cfg(unix)]
+    pub fn extend_from_file(&mut self, file: &std::fs::File, at: u64) -> std::io::Result<usize> {
+        use rustix::buffer::spare_capacity;
+        use rustix::io::pread;
+
         let read = match &mut self.memory {
             Memory::Heap(heap) => {
                 heap.truncate(self.filled);

@@ -11,6 +11,8 @@
 //! | [`NumaPools`] | One region on each NUMA node |
 //! | [`SharedPool`] | A region that another process reads and writes as a [`SharedMemory`] |
 //!
+//! Every driver but [`System`] needs Linux.
+//!
 //! Like the heap's allocator, the allocator of buffers belongs to the process: a program
 //! [installs](install) one when it starts, and libraries call [`allocate`].
 #![deny(missing_docs)]
@@ -19,13 +21,21 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 
+#[cfg(target_os = "linux")]
 mod arena;
 mod buffer;
+#[cfg(target_os = "linux")]
 mod numa;
 mod pool;
+#[cfg(target_os = "linux")]
 mod shared;
 #[cfg(test)]
 mod tests;
+#[cfg(not(target_os = "linux"))]
+mod unsupported;
+
+#[cfg(not(target_os = "linux"))]
+use {unsupported as arena, unsupported as numa, unsupported as shared};
 
 pub use buffer::Buffer;
 pub use numa::NumaPools;

@@ -213,16 +213,12 @@ impl App {
             .filter(|_| self.connection.key.is_none());
         let hidden = file.filter(|it| {
             it.parent()
-                .is_some_and(|it| it.ends_with(nexus_run::MCP_KEYS))
+                .is_some_and(|it| it.ends_with(crate::os::MCP_KEYS))
                 && !it.exists()
         });
         if let Some(name) = hidden.and_then(|it| it.file_name()?.to_str()) {
-            match nexus_run::Request::McpKey(name.to_owned()).ask_own_run() {
-                Ok(nexus_run::Reply::Key(key)) => self.connection.key = Some(key.trim().to_owned()),
-                Err(error) if error.kind() == nexus_client::Kind::NotFound => return Err(error),
-                // Outside a run, the missing file is the error.
-                _ => {}
-            }
+            // Outside a run, the missing file is the error.
+            self.connection.key = crate::os::key_from_run(name)?;
         }
         Ok(())
     }

@@ -3,7 +3,6 @@
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -11,7 +10,7 @@ use nexus_client::Result;
 
 use crate::format::printable;
 use crate::io::io_error;
-use crate::report;
+use crate::{os, report};
 
 /// Starts the browser without waiting for it. The URL is always printed too, because a browser can
 /// fail after it has started.
@@ -35,30 +34,33 @@ fn variable(name: &str) -> Option<OsString> {
 
 fn program() -> Option<OsString> {
     let display = variable("DISPLAY").or_else(|| variable("WAYLAND_DISPLAY"));
-    variable("BROWSER").or_else(|| display.map(|_| "xdg-open".into()))
+    variable("BROWSER").or_else(|| match env::consts::OS {
+        "macos" => Some("open".into()),
+        "windows" => Some("explorer".into()),
+        _ => display.map(|_| "xdg-open".into()),
+    })
 }
 
 /// Other users can read a command line, so the browser gets a private file that redirects to the URL.
 fn launch(program: &OsStr, url: &str) -> io::Result<()> {
     let folder = variable("XDG_RUNTIME_DIR").map_or_else(env::temp_dir, PathBuf::from);
-    let mut page = tempfile::Builder::new()
-        .prefix("nexus-open-")
-        .suffix(".html")
-        .tempfile_in(folder)?;
+    let mut name = tempfile::Builder::new();
+    let mut page = os::private_draft(name.prefix("nexus-open-").suffix(".html"), &folder)?;
     let url = url.replace('&', "&amp;").replace('"', "&quot;");
     writeln!(
         page,
         "<!doctype html><meta http-equiv=refresh content=\"0;url={url}\">\
          <title>Nexus</title><a href=\"{url}\">Open Nexus</a>"
     )?;
-    let mut browser = Command::new(program)
+    let mut command = Command::new(program);
+    // Ctrl-C in this terminal must not close the browser.
+    os::detach(&mut command);
+    let mut browser = command
         .arg(page.path())
         .env_remove("NEXUS_API_KEY")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
-        // Ctrl-C in this terminal must not close the browser.
-        .process_group(0)
         .spawn()?;
     std::thread::spawn(move || browser.wait());
     // The browser may read the file after this process has ended. The secret works only once.

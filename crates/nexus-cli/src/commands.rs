@@ -49,6 +49,7 @@ pub(crate) mod refusals;
 pub(crate) mod relations;
 pub(crate) mod restore;
 pub(crate) mod retention;
+#[cfg_attr(not(target_os = "linux"), path = "commands/no_runs.rs")]
 pub(crate) mod runs;
 pub(crate) mod s3;
 pub(crate) mod search;

@@ -1,6 +1,5 @@
 //! The exit statuses of the `nexus` command, and how error kinds map to them.
 
-use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitCode, ExitStatus};
 
 use nexus_client::Kind;
@@ -67,7 +66,9 @@ impl From<ExitStatus> for Exit {
     /// Follows the convention of shells: the program's exit code, or 128 plus the number of the
     /// signal that terminated it.
     fn from(status: ExitStatus) -> Self {
-        let code = status.code().or_else(|| Some(128 + status.signal()?));
+        let code = status
+            .code()
+            .or_else(|| Some(128 + crate::os::signal_of(status)?));
         let code = code.and_then(|code| u8::try_from(code).ok());
         code.map_or(Self::Failure, Self::Of)
     }

@@ -28,11 +28,7 @@ pub(crate) fn standard_input() -> ByteStream {
 
 /// Returns the number of unread bytes in standard input, if it is a regular file.
 pub(crate) fn size_of_standard_input() -> Option<u64> {
-    #[cfg(unix)]
-    let input = std::os::fd::AsFd::as_fd(&std::io::stdin()).try_clone_to_owned();
-    #[cfg(windows)]
-    let input = std::os::windows::io::AsHandle::as_handle(&std::io::stdin()).try_clone_to_owned();
-    let mut file = std::fs::File::from(input.ok()?);
+    let mut file = crate::os::standard_input().ok()?;
     let size = file
         .metadata()
         .ok()

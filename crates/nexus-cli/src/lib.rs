@@ -3,6 +3,13 @@
 //! [`Cli`] is the parsed command line, and [`run`] executes it. Each command is a struct of
 //! arguments with a `run` method, in a module under `commands`. Code that several commands share,
 //! such as tree transfers, the archive format and output, is in the other top-level modules.
+#![cfg_attr(
+    not(target_os = "linux"),
+    allow(
+        dead_code,
+        reason = "mounts and runs are the only users of some shared code"
+    )
+)]
 
 mod advice;
 mod app;
@@ -24,6 +31,7 @@ mod location;
 mod modes;
 mod mounts;
 mod node_program;
+mod os;
 mod output;
 mod password;
 mod patterns;

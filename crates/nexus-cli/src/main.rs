@@ -14,14 +14,29 @@ const VERSION: &str = git_version::git_version!(
     fallback = env!("CARGO_PKG_VERSION"),
 );
 
+#[cfg(not(target_os = "macos"))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    if !cfg!(windows) {
+        return execute();
+    }
+    // The main thread's stack has 8 MiB elsewhere, but too little for the parser on Windows.
+    let thread = std::thread::Builder::new()
+        .stack_size(8 << 20)
+        .spawn(execute);
+    let ended = thread.expect("a new process can start a thread").join();
+    ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+fn execute() -> ExitCode {
+    #[cfg(target_os = "linux")]
     if let Some(exit) = nexus_run::become_sandbox() {
         return exit;
     }
     let (cli, extras) = Cli::parse_with_version(VERSION, std::env::args_os().collect());
+    #[cfg(target_os = "linux")]
     if cli.command.enters_run()
         && let Some(exit) = nexus_run::become_job()
     {

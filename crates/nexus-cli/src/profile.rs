@@ -6,12 +6,11 @@ use nexus_client::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::io::io_error;
+use crate::os::HOW_TO_RESTRICT;
 use crate::user_files;
 use crate::zones::of_node;
 
 const FILE: &str = "profile.toml";
-/// Permission bits of the group and of others.
-const OF_OTHERS: u32 = 0o077;
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Profile {
@@ -24,15 +23,15 @@ impl Profile {
         let Some(file) = user_files::path(FILE) else {
             return Ok(None);
         };
-        let Some((text, mode)) = user_files::read(&file)? else {
+        let Some((text, is_private)) = user_files::read(&file)? else {
             return Ok(None);
         };
         let wrong = |why| Error::invalid(why).with("file", file.display());
-        if mode & OF_OTHERS != 0 {
-            return Err(wrong(
-                "other users can access the profile, which holds an API key; restrict it \
-                 with `chmod 600`",
-            ));
+        if !is_private {
+            let message = format!(
+                "other users can access the profile, which holds an API key; {HOW_TO_RESTRICT}"
+            );
+            return Err(Error::invalid(message).with("file", file.display()));
         }
         // Do not pass on the parser's message, which could quote the key.
         let malformed = || {

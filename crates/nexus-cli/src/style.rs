@@ -14,7 +14,7 @@ use crate::{terminal, times};
 #[must_use]
 pub fn has_colors(stream: &impl IsTerminal) -> bool {
     let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    !refused && stream.is_terminal()
+    !refused && stream.is_terminal() && crate::os::enable_colors()
 }
 
 /// The options for formatting text.

@@ -1,14 +1,14 @@
 //! Reads and writes the configuration files of `nexus` in `~/.config/nexus`. That folder is hidden
 //! from commands inside a run.
 
-use std::fs::{DirBuilder, File};
+use std::fs::File;
 use std::io::{Read, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use nexus_client::{Error, Result};
 
 use crate::io::io_error;
+use crate::os;
 
 pub(crate) const BYTES_MAX: u64 = 1 << 20;
 
@@ -25,14 +25,14 @@ pub(crate) fn expand(path: &Path) -> Result<PathBuf> {
     let Some(text) = path.to_str().filter(|text| nexus_text::is_unexpanded(text)) else {
         return Ok(path.to_owned());
     };
-    let expanded = nexus_text::expand_path(text, |name| std::env::var_os(name));
+    let expanded = nexus_text::expand_path(text, os::variable);
     expanded
         .map(PathBuf::from)
         .map_err(|why| Error::invalid(why.to_string()).with("file", text))
 }
 
-/// Returns a file's text and permission bits, or `None` if the file does not exist.
-pub(crate) fn read(path: &Path) -> Result<Option<(String, u32)>> {
+/// Returns a file's text and whether it is private, or `None` if the file does not exist.
+pub(crate) fn read(path: &Path) -> Result<Option<(String, bool)>> {
     let failed =
         |why| io_error("could not read a configuration file", &why).with("file", path.display());
     let file = match File::open(path) {
@@ -40,7 +40,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<(String, u32)>> {
         Err(_) if !path.exists() => return Ok(None),
         file => file.map_err(failed)?,
     };
-    let mode = file.metadata().map_err(failed)?.permissions().mode();
+    let is_private = os::is_private(&file).map_err(failed)?;
     let mut bytes = Vec::new();
     file.take(BYTES_MAX)
         .read_to_end(&mut bytes)
@@ -49,7 +49,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<(String, u32)>> {
         Error::invalid("the file is binary or uses a legacy code page; save it as UTF-8")
             .with("file", path.display())
     })?;
-    Ok(Some((text, mode)))
+    Ok(Some((text, is_private)))
 }
 
 /// Atomically replaces a file with the text that `new` returns. Only the owner can access the file.
@@ -66,16 +66,18 @@ pub(crate) fn change(name: &str, new: impl FnOnce(&Path) -> Result<String>) -> R
         .with("file", path.display())
     };
     let folder = path.parent().unwrap_or(&path);
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    let held = made.and_then(|()| File::open(folder)).map_err(failed)?;
+    let made = os::create_private_folder(folder);
+    let held = made
+        .and_then(|()| os::open_folder_lock(folder))
+        .map_err(failed)?;
     // Some filesystems cannot lock a folder. On those, the later of two concurrent writes wins.
     let _ = held.lock();
     let text = new(&path)?;
-    let written = tempfile::NamedTempFile::new_in(folder).and_then(|mut draft| {
+    let written = os::private_draft(&tempfile::Builder::new(), folder).and_then(|mut draft| {
         draft.write_all(text.as_bytes())?;
         draft.as_file().sync_all()?;
         draft.persist(&path)?;
-        held.sync_all()
+        os::sync_folder(folder)
     });
     written.map_err(failed)?;
     Ok(path)

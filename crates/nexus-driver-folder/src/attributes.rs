@@ -32,6 +32,7 @@ pub(crate) fn keep(old: &File, new: &File) -> Result<()> {
             rustix::fs::fsetxattr(new, name, &value, rustix::fs::XattrFlags::empty())?;
         }
     }
+    crate::os::copy_acl(old, new)?;
     // The mode is set last, because changing the owner or the ACL changes it.
     rustix::fs::fchmod(new, Mode::from_raw_mode(was.st_mode) & PERMISSIONS)
 }
@@ -39,7 +40,7 @@ pub(crate) fn keep(old: &File, new: &File) -> Result<()> {
 /// Returns the names of all extended attributes, each followed by a zero byte.
 fn names(file: &File) -> Result<Vec<u8>> {
     match grown(|buffer| rustix::fs::flistxattr(file, buffer)) {
-        Err(Errno::OPNOTSUPP) => Ok(Vec::new()),
+        Err(Errno::NOTSUP) => Ok(Vec::new()),
         names => names,
     }
 }

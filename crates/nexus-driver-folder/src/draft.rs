@@ -152,7 +152,7 @@ impl Draft {
         }
         match rustix::fs::renameat_with(from, draft, to, name, RenameFlags::NOREPLACE) {
             // Some filesystems, such as NFS, do not support `RENAME_NOREPLACE`.
-            Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) => self.link(to, name),
+            Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => self.link(to, name),
             renamed => renamed,
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_store_api::{Condition, ExternalObject};
 use rustix::fs::{FileType, Mode, Stat};
-use rustix::time::{ClockId, Timespec, clock_gettime};
+use rustix::time::{Timespec, clock_gettime};
 
 use crate::error::failed;
 
@@ -124,7 +124,7 @@ impl FileStat {
 
     /// Returns the time since the last write, measured by the clock that sets file times.
     pub(crate) fn age_nanos(&self) -> i64 {
-        let Timespec { tv_sec, tv_nsec } = clock_gettime(ClockId::RealtimeCoarse);
+        let Timespec { tv_sec, tv_nsec } = clock_gettime(crate::os::FILE_CLOCK);
         nanos(tv_sec, tv_nsec).saturating_sub(self.modified)
     }
 

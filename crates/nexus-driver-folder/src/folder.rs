@@ -7,19 +7,17 @@ use std::path::Path;
 use nexus_kernel::{Error, Result};
 use nexus_store_api::check_key;
 use parking_lot::Mutex;
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags};
+use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
 use crate::error::failed;
 use crate::file_stat::{EntryKind, FileStat};
+use crate::os::{self, LOOKUP, open_inside};
 
-const DIR_FLAGS: OFlags = OFlags::PATH
+const DIR_FLAGS: OFlags = LOOKUP
     .union(OFlags::DIRECTORY)
     .union(OFlags::CLOEXEC)
     .union(OFlags::NOFOLLOW);
-const INSIDE: ResolveFlags = ResolveFlags::BENEATH
-    .union(ResolveFlags::NO_SYMLINKS)
-    .union(ResolveFlags::NO_MAGICLINKS);
 /// The maximum length of a file name on Linux (`NAME_MAX`).
 const NAME_BYTES_MAX: usize = 255;
 /// The name prefix of files that are still being written. Listings hide these files, and keys may
@@ -31,8 +29,8 @@ pub(crate) const DRAFT_PREFIX: &str = ".nexus-put-";
 enum Resolution {
     /// The kernel enforces the restrictions in one `openat2` call.
     AtOnce,
-    /// Each directory is opened in turn. This is used where `openat2` is unavailable, such as in
-    /// gVisor and under older seccomp profiles.
+    /// Each directory is opened in turn. This is used where `openat2` is unavailable, such as on
+    /// macOS, in gVisor and under older seccomp profiles.
     OneByOne,
 }
 
@@ -91,7 +89,7 @@ pub(crate) fn check_names(path: &str) -> Result<()> {
 
 impl Folder {
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let flags = LOOKUP | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let opened = rustix::fs::openat(CWD, path, flags, Mode::empty());
         let fd = opened.map_err(|errno| match errno {
             Errno::NOENT => {
@@ -103,7 +101,8 @@ impl Folder {
             errno => failed(errno),
         })?;
         reopen(&fd).map_err(failed)?;
-        let steps = match rustix::fs::openat2(&fd, ".", flags, Mode::empty(), INSIDE) {
+        os::warn_of_aliases(path);
+        let steps = match open_inside(&fd, ".", flags, Mode::empty()) {
             Err(Errno::NOSYS | Errno::PERM) => Resolution::OneByOne,
             _ => Resolution::AtOnce,
         };
@@ -130,7 +129,7 @@ impl Folder {
         if self.steps == Resolution::AtOnce {
             // With `NOFOLLOW`, a symbolic link in the last component would be reported as a file.
             let flags = DIR_FLAGS.difference(OFlags::NOFOLLOW);
-            return rustix::fs::openat2(&self.fd, path, flags, Mode::empty(), INSIDE);
+            return open_inside(&self.fd, path, flags, Mode::empty());
         }
         let mut names = path.split('/');
         let first = names.next().unwrap_or_default();
@@ -188,7 +187,7 @@ pub(crate) fn reopen(directory: impl AsFd) -> rustix::io::Result<OwnedFd> {
 
 /// Makes the changes to a directory durable.
 pub(crate) fn flush(directory: impl AsFd) -> rustix::io::Result<()> {
-    rustix::fs::fsync(reopen(directory)?)
+    os::fsync(reopen(directory)?)
 }
 
 /// Opens a subdirectory. The caller has checked that the name is not `..`.

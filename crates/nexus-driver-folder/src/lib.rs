@@ -12,6 +12,7 @@
 //! | `draft.rs` | atomic writes through a temporary file |
 //! | `moving.rs` | moves of files and directories that replace nothing |
 //! | `attributes.rs` | preservation of owner, mode and attributes when a file is replaced |
+//! | `os/` | the system calls that differ between Linux and macOS |
 //! | `error.rs` | conversion of system errors to Nexus errors |
 #![deny(missing_docs)]
 
@@ -24,6 +25,9 @@ mod file_stat;
 mod folder;
 mod listing;
 mod moving;
+#[cfg_attr(target_os = "linux", path = "os/linux.rs")]
+#[cfg_attr(target_os = "macos", path = "os/macos.rs")]
+mod os;
 mod reading;
 
 pub use config::FolderConfig;

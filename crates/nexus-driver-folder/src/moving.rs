@@ -78,7 +78,7 @@ fn rename_to_unused(
 ) -> rustix::io::Result<()> {
     match rustix::fs::renameat_with(source, from, target, to, RenameFlags::NOREPLACE) {
         // Some filesystems, such as NFS, lack this flag. The caller has just checked the name.
-        Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) => {
+        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => {
             rustix::fs::renameat(source, from, target, to)
         }
         renamed => renamed,

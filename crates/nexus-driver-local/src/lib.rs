@@ -22,6 +22,9 @@ mod layout;
 mod listing;
 mod lookup;
 mod managed;
+#[cfg_attr(target_os = "linux", path = "os/linux.rs")]
+#[cfg_attr(target_os = "macos", path = "os/macos.rs")]
+mod os;
 mod overlay;
 mod queue;
 mod record;

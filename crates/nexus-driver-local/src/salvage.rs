@@ -96,7 +96,10 @@ fn unless_damaged<T>(read: io::Result<T>, path: &Path) -> Result<Option<T>> {
     read.map(Some).or_else(|cause| {
         match Errno::from_io_error(&cause) {
             _ if cause.kind() == ErrorKind::NotFound => {}
-            Some(Errno::IO | Errno::BADMSG | Errno::UCLEAN | Errno::NOTDIR) => {
+            Some(errno)
+                if [Errno::IO, Errno::BADMSG, crate::os::DAMAGED, Errno::NOTDIR]
+                    .contains(&errno) =>
+            {
                 tracing::warn!(%cause, ?path, "a part of the object store cannot be read");
             }
             _ => return Err(Error::from(Failure::from(cause)).with("file", path.display())),

@@ -57,10 +57,13 @@ mod known_pages;
 mod layers;
 mod layout;
 mod lock;
+#[cfg(target_os = "macos")]
+mod macos;
 mod managed;
 mod memtable;
 mod merge;
 mod open;
+#[cfg(target_os = "linux")]
 mod page_cache;
 mod progress;
 mod queue;
@@ -79,7 +82,11 @@ mod stats;
 #[cfg(test)]
 mod tests;
 mod wal;
+#[cfg(target_os = "linux")]
 mod write_back;
+
+#[cfg(target_os = "macos")]
+use {macos as page_cache, macos as write_back};
 
 pub use config::RedbConfig;
 pub use driver::RedbMetastore;

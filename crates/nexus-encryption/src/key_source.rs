@@ -14,7 +14,7 @@ pub enum KeySource {
     File(PathBuf),
     /// An environment variable that contains the secret.
     Variable(String),
-    /// A command line for `sh` that prints the secret.
+    /// A command line for `sh`, or for `cmd` on Windows, that prints the secret.
     Command(String),
 }
 
@@ -52,11 +52,23 @@ impl KeySource {
     }
 }
 
+#[cfg(unix)]
+fn shell(line: &str) -> Command {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", line]);
+    shell
+}
+
+#[cfg(windows)]
+fn shell(line: &str) -> Command {
+    use std::os::windows::process::CommandExt;
+    let mut shell = Command::new("cmd");
+    shell.raw_arg(format!("/d /s /c \"{line}\""));
+    shell
+}
+
 fn output_of(line: &str) -> Result<String, String> {
-    let output = Command::new("/bin/sh")
-        .args(["-c", line])
-        .stderr(Stdio::inherit())
-        .output();
+    let output = shell(line).stderr(Stdio::inherit()).output();
     match output.map_err(|why| why.to_string())? {
         output if output.status.success() => {
             String::from_utf8(output.stdout).map_err(|_| "the command's output is not UTF-8".into())

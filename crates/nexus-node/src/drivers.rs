@@ -40,10 +40,15 @@ mod sql;
 pub(crate) mod traces;
 pub(crate) mod zones;
 
+/// The features `fuse` and `door-fuse` have no effect outside Linux.
+const fn is_possible(feature: &str) -> bool {
+    cfg!(target_os = "linux") || !matches!(feature.as_bytes(), b"fuse" | b"door-fuse")
+}
+
 macro_rules! features {
     ($($name:literal)*) => {
         /// Every Cargo feature of the node, and whether this build enables it.
-        pub(crate) const FEATURES: &[(&str, bool)] = &[$(($name, cfg!(feature = $name))),*];
+        pub(crate) const FEATURES: &[(&str, bool)] = &[$(($name, cfg!(feature = $name) && is_possible($name))),*];
     };
 }
 

@@ -17,6 +17,12 @@ use crate::{drivers, system_files};
 /// buffers, but opens no store.
 pub(crate) fn environment(config: &Config) -> Result<Environment> {
     drivers::buffers::install(config.buffers)?;
+    if cfg!(target_os = "macos") {
+        tracing::warn!(
+            "on macOS, the memory of the process that parses documents is not limited, and mounts, \
+             sandboxes and OCR are refused; for documents that you do not trust, use Linux"
+        );
+    }
     let budget = config.memory_bytes_max.or_else(memory::limit);
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     let knowledge = drivers::knowledge::means(config, Arc::clone(&entropy))?;

@@ -1,6 +1,9 @@
 //! Selects the optional front ends of this build: the FUSE mount and the S3 gateway.
 
-#[cfg_attr(not(feature = "fuse"), path = "frontends/no_fuse.rs")]
+#[cfg_attr(
+    not(all(feature = "fuse", target_os = "linux")),
+    path = "frontends/no_fuse.rs"
+)]
 mod fuse;
 
 pub(crate) use fuse::{Mount, mount};

@@ -29,8 +29,11 @@ static IS_OWN_PARSER: AtomicBool = AtomicBool::new(false);
 /// Returns the program that parses documents: this one if it can.
 pub(crate) fn program() -> PathBuf {
     // `/proc/self/exe` refers to the running program even after an upgrade has replaced its file.
-    let own = Some(PathBuf::from("/proc/self/exe"))
-        .filter(|own| IS_OWN_PARSER.load(Ordering::Relaxed) && own.exists());
+    let own = match cfg!(target_os = "linux") {
+        true => Some(PathBuf::from("/proc/self/exe")),
+        false => std::env::current_exe().ok(),
+    };
+    let own = own.filter(|own| IS_OWN_PARSER.load(Ordering::Relaxed) && own.exists());
     own.or_else(|| find_program(NODE))
         .unwrap_or_else(|| NODE.into())
 }
@@ -63,6 +66,10 @@ fn confine(tesseract: Option<(&Path, &Path)>) -> Result<(), Box<dyn Error>> {
 }
 
 fn limit((resource, most): (Resource, u64)) -> rustix::io::Result<()> {
+    // macOS rejects this limit, and would not enforce it. The node says so when it starts.
+    if cfg!(target_os = "macos") && resource == Resource::Data {
+        return Ok(());
+    }
     let most = Some(
         getrlimit(resource)
             .current

@@ -3,6 +3,7 @@
 #![deny(missing_docs)]
 
 pub mod certificate;
+#[cfg_attr(not(target_os = "linux"), path = "no_confinement.rs")]
 pub mod confinement;
 pub mod data_folder;
 pub mod folders;

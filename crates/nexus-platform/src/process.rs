@@ -47,10 +47,12 @@ impl Signals {
 /// of 1,024, for compatibility with programs that use `select`.
 pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
+    // macOS reports no hard limit, but may refuse more than its `OPEN_MAX`.
+    let most = cfg!(target_os = "macos").then(|| limit.current.unwrap_or(0).max(10_240));
     let raised = setrlimit(
         Resource::Nofile,
         Rlimit {
-            current: limit.maximum,
+            current: limit.maximum.or(most),
             ..limit
         },
     );
@@ -78,10 +80,20 @@ pub fn host_name() -> String {
 /// Identifies a folder until the machine restarts. A copy of the folder or of the machine's disk gives
 /// another result.
 pub fn place_of(folder: &Path) -> Option<String> {
-    let boot =
-        std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| host_name());
+    let boot = boot_id().unwrap_or_else(host_name);
     let folder = folder.metadata().ok()?;
     Some(format!("{} {} {}", boot.trim(), folder.dev(), folder.ino()))
+}
+
+fn boot_id() -> Option<String> {
+    if cfg!(target_os = "linux") {
+        return std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
+    }
+    let mut sysctl = std::process::Command::new("/usr/sbin/sysctl");
+    let answer = sysctl.args(["-n", "kern.bootsessionuuid"]).output().ok()?;
+    String::from_utf8(answer.stdout)
+        .ok()
+        .filter(|_| answer.status.success())
 }
 
 /// Returns the value of an environment variable.

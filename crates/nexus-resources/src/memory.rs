@@ -16,6 +16,7 @@ use crate::{Capacity, FairSemaphore, Load, Permit, Tenant};
 
 mod cache;
 mod pressure;
+#[cfg_attr(target_os = "macos", path = "memory/macos.rs")]
 pub(crate) mod system;
 
 pub use cache::Cache;

@@ -66,7 +66,7 @@ pub fn expand_path(
     };
     let (mut expanded, mut rest) = (OsString::new(), path);
     if let Some(after) = path.strip_prefix('~') {
-        if after.is_empty() || after.starts_with('/') {
+        if after.is_empty() || after.starts_with(std::path::is_separator) {
             expanded.push(value("HOME")?);
             rest = after;
         } else if !leading_name(after).is_empty() {

@@ -78,8 +78,11 @@ impl Export {
             .file
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
-        NamedTempFile::with_prefix_in(".nexus-part-", folder.unwrap_or(Path::new(".")))
-            .map_err(|error| self.cannot_write(&error))
+        crate::os::private_draft(
+            tempfile::Builder::new().prefix(".nexus-part-"),
+            folder.unwrap_or(Path::new(".")),
+        )
+        .map_err(|error| self.cannot_write(&error))
     }
 
     fn publish(&self, part: BufWriter<NamedTempFile>) -> Result<()> {

@@ -12,6 +12,7 @@ use crate::app::App;
 use crate::commands::names::{destination, is_directory};
 use crate::io::{io_error, size_of_standard_input, standard_input};
 use crate::location::{Location, PastPath, RemotePath, join};
+use crate::os::check_name;
 use crate::report::{Verbosity, is_watched, verbosity, wrote};
 use crate::shared_args::AtArgument;
 use crate::transfer::{Download, Exclusions, Summary, download, upload};
@@ -110,7 +111,7 @@ impl Cp {
             (Location::Remote { mut path, .. }, Location::Local(to)) => {
                 self.refuse_no_clobber()?;
                 let at = self.at.of(&mut path, app).await?;
-                let to = self.download_place(&path.path, to);
+                let to = self.download_place(&path.path, to)?;
                 let options = Download {
                     from: path.to_string(),
                     at,
@@ -220,11 +221,11 @@ impl Cp {
     }
 
     /// Returns the local path that a file or directory on the node is copied to.
-    fn download_place(&self, from: &RemotePath, to: PathBuf) -> PathBuf {
-        let into = to.is_dir() || to.as_os_str().as_encoded_bytes().ends_with(b"/");
+    fn download_place(&self, from: &RemotePath, to: PathBuf) -> Result<PathBuf> {
+        let into = to.is_dir() || to.to_string_lossy().ends_with(std::path::is_separator);
         match from.name() {
-            Some(name) if into && !self.recursive => to.join(name),
-            _ => to,
+            Some(name) if into && !self.recursive => check_name(name).map(|()| to.join(name)),
+            _ => Ok(to),
         }
     }
 

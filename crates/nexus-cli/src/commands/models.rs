@@ -53,7 +53,7 @@ impl Models {
         let all = match &self.folder {
             Some(folder) => std::path::absolute(user_files::expand(folder)?)
                 .map_err(|why| io_error("could not resolve --folder", &why))?,
-            None => nexus_text::models_folder(|name| std::env::var_os(name)).ok_or_else(|| {
+            None => nexus_text::models_folder(crate::os::variable).ok_or_else(|| {
                 Error::invalid("this user has no home folder; set HOME, or use --folder")
             })?,
         };

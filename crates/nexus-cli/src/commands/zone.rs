@@ -1,7 +1,6 @@
 //! `nexus zones`: manages, moves, mounts and shares the zones of a node, and exports,
 //! verifies and restores zone archives.
 
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -114,10 +113,7 @@ impl Verify {
 async fn open(path: &Path) -> Result<BufReader<File>> {
     let file = match is_standard(path) {
         // Duplicate the descriptor, so that the `File` can own it.
-        true => std::io::stdin()
-            .as_fd()
-            .try_clone_to_owned()
-            .map(|input| File::from_std(input.into())),
+        true => crate::os::standard_input().map(File::from_std),
         false => File::open(path).await,
     };
     let file = file.map_err(|error| cannot("could not read the archive", path, &error))?;

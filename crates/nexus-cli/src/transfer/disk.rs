@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::fs::Metadata;
 use std::io::Read;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use nexus_client::{Error, Result, Timestamp};
 
 use crate::etag::hasher_like;
 use crate::io::io_error;
+use crate::os;
 
 /// An entry that the walk found.
 #[derive(Debug)]
@@ -159,15 +160,16 @@ impl Walk {
         if file_type.is_symlink() {
             let target = std::fs::read_link(path).map_err(|e| cannot_read(path, &e))?;
             return Ok(match target.into_os_string().into_string() {
-                Ok(target) => DiskKind::Symlink { target },
+                Ok(target) => DiskKind::Symlink {
+                    target: target.replace(MAIN_SEPARATOR, "/"),
+                },
                 Err(_) => DiskKind::LeftOut("its target is not UTF-8"),
             });
         }
         if !file_type.is_file() {
-            return Ok(DiskKind::LeftOut(special(&file_type)));
+            return Ok(DiskKind::LeftOut(os::special(&file_type)));
         }
-        if metadata.nlink() > 1 {
-            let file = (metadata.dev(), metadata.ino());
+        if let Some(file) = os::linked_file(metadata) {
             if let Some(first) = self.first_names.get(&file) {
                 return Ok(DiskKind::HardLink {
                     first: first.clone(),
@@ -179,29 +181,24 @@ impl Walk {
     }
 }
 
-fn special(file_type: &std::fs::FileType) -> &'static str {
-    match () {
-        () if file_type.is_socket() => "it is a socket",
-        () if file_type.is_fifo() => "it is a pipe",
-        () => "it is a device",
-    }
-}
-
 fn entry(relative: String, path: PathBuf, metadata: &Metadata, kind: DiskKind) -> DiskEntry {
     DiskEntry {
         relative,
         path,
         kind,
         size: metadata.len(),
-        mode: metadata.mode() & 0o7777,
+        mode: os::mode(metadata) & 0o7777,
         modified: modified(metadata),
     }
 }
 
 /// Returns the modification time of a local file.
 pub(super) fn modified(metadata: &Metadata) -> Timestamp {
-    let nanos = metadata.mtime().saturating_mul(1_000_000_000);
-    Timestamp(nanos.saturating_add(metadata.mtime_nsec()))
+    let time = metadata.modified().unwrap_or(UNIX_EPOCH);
+    Timestamp(match time.duration_since(UNIX_EPOCH) {
+        Ok(after) => i64::try_from(after.as_nanos()).unwrap_or(i64::MAX),
+        Err(before) => i64::try_from(before.duration().as_nanos()).map_or(i64::MIN, |it| -it),
+    })
 }
 
 /// Whether a local file's content has this etag.

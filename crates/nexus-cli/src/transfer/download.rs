@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use futures::TryStreamExt;
@@ -17,12 +16,12 @@ use super::tasks::{Tasks, blocking};
 use crate::archive::check_path;
 use crate::etag::hasher_like;
 use crate::location::below;
+use crate::os::{self, Links, LocalNames};
+use crate::report::warn;
 
 mod place;
 
-use place::{
-    Links, is_there, make_directory, make_special, open_directory, remove_existing, set_attributes,
-};
+use place::{is_there, make_directory, make_special, remove_existing, set_attributes};
 
 /// The number of files that are downloaded concurrently.
 const IN_FLIGHT: usize = 32;
@@ -83,6 +82,7 @@ struct DiskWriter {
     /// The first local path of each file that has several hard links, by inode.
     first_names: HashMap<u64, PathBuf>,
     links: Vec<(PathBuf, PathBuf)>,
+    names: LocalNames,
 }
 
 impl DiskWriter {
@@ -97,6 +97,7 @@ impl DiskWriter {
             left: Vec::new(),
             first_names: HashMap::new(),
             links: Vec::new(),
+            names: LocalNames::new(),
         }
     }
 
@@ -105,6 +106,7 @@ impl DiskWriter {
         // The node guarantees valid paths, but the safety of the local disk must not depend on
         // that.
         check_path(&relative)?;
+        self.names.admit(&relative)?;
         let stat = entry.stat.ok_or_else(no_attributes)?;
         self.close_directories_for(&relative).await?;
         if self.open.is_empty() {
@@ -141,6 +143,10 @@ impl DiskWriter {
 
     async fn file(&mut self, path: String, relative: &str, stat: Stat) -> Result<()> {
         let place = self.place(relative);
+        if stat.special.is_some() && !os::HAS_SPECIAL_FILES {
+            self.leave_out(&place, "named pipes and sockets");
+            return Ok(());
+        }
         if stat.links > 1 {
             if let Some(first) = self.first_names.get(&stat.ino) {
                 self.links.push((first.clone(), place));
@@ -174,17 +180,34 @@ impl DiskWriter {
 
     fn symlink(&mut self, relative: &str, stat: &Stat) -> Result<()> {
         let place = self.place(relative);
+        if !os::HAS_SYMLINKS {
+            self.leave_out(&place, "symbolic links");
+            return Ok(());
+        }
         let target = stat.target.as_deref().unwrap_or_default();
         if fs::read_link(&place).is_ok_and(|there| there == Path::new(target)) {
             return Ok(());
         }
         remove_existing(&place)?;
-        symlink(target, &place).map_err(|error| cannot_write(&place, &error))?;
+        os::symlink(target, &place).map_err(|error| cannot_write(&place, &error))?;
         self.tasks.count(Summary {
             links: 1,
             ..Summary::default()
         });
         Ok(())
+    }
+
+    fn leave_out(&mut self, place: &Path, kind: &str) {
+        let place = place.display();
+        self.progress.aside(|| {
+            warn(&format!(
+                "left out {place}: {kind} are not created on this system"
+            ))
+        });
+        self.tasks.count(Summary {
+            left_out: 1,
+            ..Summary::default()
+        });
     }
 
     async fn close_directories_for(&mut self, path: &str) -> Result<()> {
@@ -217,7 +240,7 @@ impl DiskWriter {
         }
         for (relative, stat) in std::mem::take(&mut self.left) {
             let place = self.place(&relative);
-            open_directory(&place, links_at(&relative))
+            os::open_directory_for_attributes(&place, links_at(&relative))
                 .and_then(|directory| set_attributes(&directory, &stat))
                 .map_err(|error| cannot_write(&place, &error))?;
         }
@@ -258,6 +281,7 @@ impl Fetch {
             stat,
             place,
         } = self;
+        let place = os::unlimited(&place).map_err(|error| cannot_write(&place, &error))?;
         let (there, expected) = (place.clone(), stat.clone());
         if blocking(move || is_there(&there, &expected)).await? {
             progress.advance(stat.size);

@@ -2,9 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::HashSet;
-use std::ffi::OsStr;
 use std::io::Read;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -166,7 +164,7 @@ impl Filter {
         self.ignored.sort_by_key(|path| {
             !path
                 .file_name()
-                .is_some_and(|it| it.as_bytes().starts_with(b".env"))
+                .is_some_and(|it| it.as_encoded_bytes().starts_with(b".env"))
         });
         let names = Vec::from_iter(self.ignored.iter().take(NAMES_SHOWN).map(shown)).join(", ");
         let more = self
@@ -210,11 +208,10 @@ fn tracked_in(top: &Path) -> HashSet<PathBuf> {
         .current_dir(top)
         .output();
     let listed = listed.map(|it| it.stdout).unwrap_or_default();
-    let files = listed
-        .split(|byte| *byte == 0)
-        .map(|name| Path::new(OsStr::from_bytes(name)));
+    let files = Vec::from_iter(listed.split(|byte| *byte == 0).map(crate::os::path_of));
     files
-        .flat_map(Path::ancestors)
+        .iter()
+        .flat_map(|file| file.ancestors())
         .map(|path| top.join(path))
         .collect()
 }

@@ -1,6 +1,5 @@
 //! Builds the URLs that the lineage of an uploaded or imported file records as its source.
 
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
@@ -23,7 +22,11 @@ const ENCODED: &AsciiSet = &CONTROLS
 /// Returns the `file://` URL of a local file, or `None` if the URL would be too long.
 pub(super) fn of_file(path: &Path) -> Option<String> {
     let path = std::path::absolute(path).ok()?;
-    let url = format!("file://{}", encoded(path.as_os_str().as_bytes()));
+    let path = encoded(path.as_os_str().as_encoded_bytes());
+    let url = match cfg!(windows) {
+        true => format!("file:///{}", path.replace('\\', "/")),
+        false => format!("file://{path}"),
+    };
     Some(url).filter(|url| url.len() <= BYTES_MAX)
 }
 

@@ -1,8 +1,7 @@
-//! The implementation of the disk traits on the real filesystem. It needs Linux, for `syncfs`,
-//! which flushes many files at once, and `preadv2`, which can read without blocking.
+//! The implementation of the disk traits on the real filesystem.
 
 use std::fs::File;
-use std::io::{self, IoSlice, IoSliceMut};
+use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
@@ -11,14 +10,15 @@ use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_resources::disk::Ledger;
 use rustix::fs::{
-    Advice, AtFlags, CWD, Dir, FallocateFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps,
+    AtFlags, CWD, Dir, FallocateFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps,
     UTIME_OMIT,
 };
-use rustix::io::{Errno, ReadWriteFlags};
+use rustix::io::Errno;
 use rustix::process::Resource;
 
 use super::{Access, Disk, DiskFile, FileStat, FilesystemSync, Item, parent};
 use crate::error::Failure;
+use crate::os::{self, LOOKUP};
 
 mod losses;
 mod root;
@@ -65,7 +65,7 @@ impl RealDisk {
         std::fs::create_dir_all(root)?;
         for made in missing {
             let holder = made.parent().filter(|dir| !dir.as_os_str().is_empty());
-            rustix::fs::fsync(open_dir(CWD, holder.unwrap_or(Path::new(".")))?)?;
+            os::fsync(open_dir(CWD, holder.unwrap_or(Path::new(".")))?)?;
         }
         Ok(())
     }
@@ -73,7 +73,7 @@ impl RealDisk {
     /// Opens the parent directory of `path`, and returns it with the file name.
     fn at<'a>(&self, path: &'a str) -> io::Result<(OwnedFd, &'a str)> {
         let dir = parent(path);
-        let fd = self.root.open(dir, OFlags::PATH | OFlags::DIRECTORY)?;
+        let fd = self.root.open(dir, LOOKUP | OFlags::DIRECTORY)?;
         Ok((fd, path[dir.len()..].trim_start_matches('/')))
     }
 }
@@ -93,7 +93,7 @@ impl Disk for RealDisk {
     }
 
     fn facts(&self, path: &str) -> io::Result<FileStat> {
-        let fd = self.root.open(path, OFlags::PATH)?;
+        let fd = self.root.open(path, LOOKUP)?;
         facts_of(&rustix::fs::fstat(&fd)?)
     }
 
@@ -142,7 +142,7 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
         let fd = self.root.open(dir, OFlags::RDONLY | OFlags::DIRECTORY)?;
-        Ok(rustix::fs::fsync(fd)?)
+        Ok(os::fsync(fd)?)
     }
 
     fn sync_each(&self, files: &[Arc<dyn DiskFile>], dirs: &[&str]) -> Vec<io::Result<()>> {
@@ -218,8 +218,7 @@ impl DiskFile for RealFile {
             return None;
         }
         let mut buffer = nexus_buffers::allocate(length);
-        let into = &mut [IoSliceMut::new(buffer.unfilled())];
-        let read = rustix::io::preadv2(&self.0, into, at, ReadWriteFlags::NOWAIT).ok()?;
+        let read = os::read_cached(&self.0, buffer.unfilled(), at)?;
         buffer.advance(read);
         (read == length).then(|| buffer.freeze())
     }
@@ -235,17 +234,12 @@ impl DiskFile for RealFile {
         }
     }
 
-    #[expect(unsafe_code, reason = "no dependency wraps sync_file_range(2)")]
     fn begin_write_back(&self) {
-        let file = std::os::fd::AsRawFd::as_raw_fd(&self.0);
-        // SAFETY: The call takes no pointers, and the descriptor is open. Without a flag to wait, it
-        // does not consume a write-back error.
-        unsafe { libc::sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+        os::begin_write_back(&self.0);
     }
 
     fn evict(&self) {
-        // If the advice is refused, the pages only stay cached.
-        let _ = rustix::fs::fadvise(&self.0, 0, None, Advice::DontNeed);
+        os::evict(&self.0);
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -24,6 +24,7 @@ pub(crate) fn install(config: BufferConfig) -> Result<()> {
 
 fn pool_on_huge_pages(bytes: usize) -> std::io::Result<Pool> {
     // The program starts with huge pages turned off.
+    #[cfg(target_os = "linux")]
     rustix::thread::disable_transparent_huge_pages(false)?;
     Pool::on_huge_pages(bytes)
 }

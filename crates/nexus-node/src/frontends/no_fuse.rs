@@ -20,10 +20,13 @@ pub(crate) async fn mount(
     _: Option<&Path>,
     _: Option<(App, Services)>,
 ) -> Result<Mount> {
-    Err(
-        Error::unsupported("this build has no FUSE support; rebuild it with --features fuse")
-            .with("directory", config.directory.display()),
-    )
+    let message = match cfg!(target_os = "linux") {
+        true => "this build has no FUSE support; rebuild it with --features fuse",
+        false => {
+            "mounts need Linux; to work on a node's files in an ordinary folder, use `nexus folder`"
+        }
+    };
+    Err(Error::unsupported(message).with("directory", config.directory.display()))
 }
 
 impl Mount {

@@ -7,6 +7,7 @@ use nexus_client::{Client, Error, Result};
 use super::refuse_at;
 use crate::commands::names::is_directory;
 use crate::location::{Location, join};
+use crate::os::LocalNames;
 
 /// Returns the destination of each source: its own name inside `directory`, which must exist.
 pub(super) async fn places(
@@ -30,7 +31,7 @@ pub(super) async fn places(
              first",
         ));
     }
-    let mut names = HashSet::new();
+    let (mut names, mut local) = (HashSet::new(), LocalNames::new());
     let place = |source: &&Location| {
         let name = match source {
             Location::Remote { path, .. } => path.path.name(),
@@ -50,7 +51,10 @@ pub(super) async fn places(
                 let directory = false;
                 Location::Remote { path, directory }
             }
-            Location::Local(folder) => Location::Local(folder.join(name)),
+            Location::Local(folder) => {
+                local.admit(name)?;
+                Location::Local(folder.join(name))
+            }
             Location::Standard => Location::Standard,
         })
     };

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use clap::Args;
 use nexus_client::{Client, Durability, Error, Kind, Lease, Result};
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::LeaseOptions;
 use crate::app::App;
 use crate::io::io_error;
+use crate::os::{Terminations, terminate};
 use crate::points;
 use crate::report::warn;
 
@@ -65,13 +64,9 @@ impl Run {
 
     /// Runs the command until it exits, extending the lease in the meantime.
     async fn hold(&self, app: &App, client: &Client, lease: &Lease) -> Result<ExitStatus> {
-        let listen = |kind| {
-            signal(kind).map_err(|error| io_error("could not install a signal handler", &error))
-        };
         // Ctrl-C also reaches the child, so ignore it here and let the child decide whether to
         // exit.
-        let _interrupts = listen(SignalKind::interrupt())?;
-        let mut terminated = listen(SignalKind::terminate())?;
+        let mut terminated = Terminations::new()?;
         let mut child = self.start(app, lease)?;
         let mut kept = std::pin::pin!(keep(client, lease, self.wanted.ttl));
         let mut lost = false;
@@ -85,7 +80,7 @@ impl Run {
                     warn(&format!("the lock was lost, so changes that carry its fence will be rejected: \
                          {error}"));
                 }
-                _ = terminated.recv() => terminate(&child),
+                () = terminated.received() => terminate(child.id()),
             }
         }
     }
@@ -131,17 +126,5 @@ fn lost(lease: &Lease, error: Error) -> Error {
         .with("resource", &lease.resource)
         .with("token", lease.token),
         _ => error,
-    }
-}
-
-/// Forwards SIGTERM to the child.
-fn terminate(child: &Child) {
-    let pid = child
-        .id()
-        .and_then(|id| i32::try_from(id).ok())
-        .and_then(Pid::from_raw);
-    if let Some(pid) = pid {
-        // The child may have exited already.
-        let _ = kill_process(pid, Signal::TERM);
     }
 }

@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::io::{self, Read, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use nexus_client::Result;
@@ -13,10 +12,15 @@ use serde_json::Value;
 
 use super::message::Meta;
 use crate::io::io_error;
+use crate::os;
 
 const ID_BYTES_MAX: usize = 100;
 /// The programs that may stand between an agent and its hook or server.
-const SHELLS: [&str; 4] = ["sh", "bash", "dash", "zsh"];
+const SHELLS: &[&str] = match cfg!(windows) {
+    true => &["sh", "bash", "cmd", "powershell", "pwsh"],
+    false => &["sh", "bash", "dash", "zsh"],
+};
+const SHELLS_MAX: usize = 1000;
 
 pub(super) struct Conversation {
     /// The session under which its changes are recorded.
@@ -43,17 +47,18 @@ impl Conversation {
     }
 }
 
-/// Returns the id and the start time of the agent's process, from `proc_pid_stat(5)`.
+/// Returns the id and the start time of the agent's process.
 fn agent_process() -> Option<(u32, String)> {
-    let mut pid = std::os::unix::process::parent_id();
-    loop {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
-        if !SHELLS.contains(&name) {
-            return Some((pid, fields.split(' ').nth(19)?.to_owned()));
+    let mut pid = os::parent_id()?;
+    // Windows keeps the id of a parent that has exited, so the chain may be a loop.
+    for _ in 0..SHELLS_MAX {
+        let process = os::process(pid)?;
+        if !SHELLS.contains(&process.name.as_str()) {
+            return Some((pid, process.start));
         }
-        pid = fields.split(' ').nth(1)?.parse().ok()?;
+        pid = process.parent;
     }
+    None
 }
 
 fn of_claude() -> Option<String> {
@@ -70,23 +75,23 @@ fn of_claude() -> Option<String> {
 
 /// The path does not depend on variables, because agents withhold them from servers.
 fn announcement() -> Option<PathBuf> {
-    agent_process().map(|(pid, start)| format!("/tmp/nexus-conversation-{pid}-{start}").into())
+    agent_process().map(|(pid, start)| {
+        os::common_temporary_folder().join(format!("nexus-conversation-{pid}-{start}"))
+    })
 }
 
 /// Tells the servers of the agent that has started this process its present conversation.
 pub(crate) fn announce(id: &str) -> Result<()> {
     let write = || -> io::Result<()> {
-        let mut draft = tempfile::NamedTempFile::new_in("/tmp")?;
+        let mut draft = tempfile::NamedTempFile::new_in(os::common_temporary_folder())?;
         draft.write_all(id.as_bytes())?;
         Ok(draft
             .persist(announcement().ok_or(io::ErrorKind::NotFound)?)
             .map(drop)?)
     };
     write().map_err(|error| {
-        io_error(
-            "could not note the conversation for `nexus mcp` in /tmp",
-            &error,
-        )
+        io_error("could not note the conversation for `nexus mcp`", &error)
+            .with("folder", os::common_temporary_folder().display())
     })
 }
 
@@ -94,7 +99,7 @@ fn announced() -> Option<String> {
     let (path, mut id) = (announcement()?, String::new());
     path.symlink_metadata()
         .ok()
-        .filter(|it| it.is_file() && it.uid() == rustix::process::geteuid().as_raw())?;
+        .filter(|it| it.is_file() && os::is_own(it))?;
     fs::File::open(path)
         .ok()?
         .take(ID_BYTES_MAX as u64 + 1)

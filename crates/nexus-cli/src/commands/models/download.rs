@@ -67,7 +67,7 @@ impl Transfer<'_> {
             if is_intact(self.pinned, self.folder)? {
                 return self.file.sync_all().map_err(failed);
             }
-            self.file.set_len(0).map_err(failed)?;
+            self.empty()?;
         }
         Err(Error::unavailable(
             "the download does not match its pinned SHA-256 hash and was discarded; check \
@@ -101,7 +101,7 @@ impl Transfer<'_> {
         match response.status() {
             StatusCode::PARTIAL_CONTENT => {}
             StatusCode::OK => {
-                self.file.set_len(0).map_err(failed)?;
+                self.empty()?;
                 offset = 0;
             }
             // The server has a shorter file, which the check of the hash reports.
@@ -123,6 +123,12 @@ impl Transfer<'_> {
             self.progress.advance(piece.len() as u64);
         }
         Ok(())
+    }
+
+    /// Windows cannot truncate a file through a handle that appends.
+    fn empty(&self) -> Result<()> {
+        let emptied = File::create(self.folder.join(self.pinned.name));
+        emptied.map(drop).map_err(local_error(self.folder))
     }
 
     fn length(&self) -> Result<u64> {

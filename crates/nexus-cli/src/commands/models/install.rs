@@ -8,13 +8,13 @@ use nexus_client::{Error, Result};
 
 use super::catalog::{Model, Pinned, Source};
 use super::download::{download, is_intact, local_error};
-use crate::report;
+use crate::{os, report};
 
 /// Installs a model as a subfolder of `all`. If that subfolder exists, it is only verified.
 pub(super) async fn install(model: &Model, all: &Path) -> Result<()> {
     let failed = local_error(all);
     fs::create_dir_all(all).map_err(failed)?;
-    let parent = File::open(all).map_err(failed)?;
+    let parent = os::open_folder_lock(all).map_err(failed)?;
     // Some filesystems cannot lock a folder. On those, a collision fails the check of the hashes.
     if let Err(TryLockError::WouldBlock) = parent.try_lock() {
         report::note("waiting for another installation into this folder");
@@ -48,10 +48,9 @@ pub(super) async fn install(model: &Model, all: &Path) -> Result<()> {
             verify(model, &draft)?;
         }
     }
-    File::open(&draft)
-        .and_then(|draft| draft.sync_all())
+    os::sync_folder(&draft)
         .and_then(|()| fs::rename(&draft, &folder))
-        .and_then(|()| parent.sync_all())
+        .and_then(|()| os::sync_folder(all))
         .map_err(local_error(&folder))
 }
 

@@ -6,12 +6,12 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use clap::Args;
 use nexus_client::{Error, Result};
 use rustix::io::Errno;
 use rustix::mount::UnmountFlags;
 use serde_json::json;
 
+use super::Umount;
 use crate::app::App;
 use crate::io::io_error;
 
@@ -19,19 +19,6 @@ use crate::io::io_error;
 const NAME: &[u8] = b"nexus";
 /// The maximum number of symbolic links to follow.
 const LINKS_MAX: usize = 40;
-
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Examples:
-  nexus umount work
-  nexus umount --lazy work     Unmount while in use; programs keep their open files")]
-pub struct Umount {
-    /// The mount point
-    directory: PathBuf,
-    /// Detach the mount now, and finish unmounting when it is no longer in use
-    #[arg(short, long)]
-    lazy: bool,
-}
 
 impl Umount {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {

@@ -1,6 +1,5 @@
 //! `nexus watch --exec`: runs a shell command for each batch of changes.
 
-use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -8,18 +7,16 @@ use clap::Args;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use nexus_client::{Client, Durability, Error, Record, Result};
-use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
-use tokio::signal::unix::SignalKind;
 use tokio::time::{Instant, sleep_until};
 
 use super::batch::{Batch, ChangeQueue};
 use crate::app::App;
-use crate::commands::mount::signals::Signals;
 use crate::exit::Exit;
 use crate::io::io_error;
+use crate::os::{self, SignalKind, Signals};
 use crate::report::warn;
 use crate::{format, points};
 
@@ -32,6 +29,12 @@ pub(super) struct Exec {
     /// Run this command with sh for each batch of changes, one batch at a time; "$@" holds the
     /// changed paths
     #[arg(long, value_name = "COMMAND")]
+    #[cfg_attr(
+        windows,
+        arg(
+            help = "Run this command with cmd for each batch of changes, one batch at a time; it reads the changes from standard input"
+        )
+    )]
     exec: Option<String>,
     /// How long there must be no changes before --exec runs its command
     #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = points::length)]
@@ -64,6 +67,12 @@ impl Exec {
 
     /// Runs the command once per batch. Changes that arrive while it runs form the next batch.
     pub(super) async fn run(&self, app: &mut App, command: &str, source: Source<'_>) -> Result<()> {
+        if cfg!(windows) && command.contains("$@") {
+            return Err(Error::unsupported(
+                "on Windows the command runs with cmd, which has no \"$@\"; read the changes \
+                 from standard input",
+            ));
+        }
         let mut watch = Watcher {
             source,
             gathered: ChangeQueue::default(),
@@ -95,7 +104,7 @@ impl StopReason {
         match self {
             Self::TimeIsUp if in_vain => app.exit = Exit::Failure,
             Self::TimeIsUp | Self::Feed(None) => {}
-            Self::Signalled(kind) => app.exit = ExitStatus::from_raw(kind.as_raw_value()).into(),
+            Self::Signalled(kind) => app.exit = os::status_after(kind).into(),
             Self::Feed(Some(error)) => return Err(error),
         }
         Ok(())
@@ -168,7 +177,7 @@ impl Watcher<'_> {
                 record = self.source.records.next(),
                     if self.over.is_none() && !self.gathered.is_full() => self.add(record),
                 signal = self.signals.received() => {
-                    pass_on(group, signal);
+                    os::pass_on(group, signal);
                     self.over = Some(StopReason::Signalled(signal));
                 }
             }
@@ -193,14 +202,10 @@ impl Watcher<'_> {
     }
 }
 
-/// Starts the command in its own process group, so that a signal also reaches its children.
 fn start(command: &str, batch: &Batch) -> Result<Child> {
-    let started = Command::new("sh")
-        .args(["-c", command, "nexus"])
-        .args(&batch.paths)
+    let started = Command::from(os::shell(command, &batch.paths))
         .env("NEXUS_REVISION", batch.until.revision.to_string())
         .stdin(Stdio::piped())
-        .process_group(0)
         .spawn();
     started
         .map_err(|error| io_error("could not start the command", &error).with("command", command))
@@ -225,16 +230,6 @@ pub(super) async fn at(time: Option<Instant>) {
     }
 }
 
-fn pass_on(group: Option<u32>, kind: SignalKind) {
-    let group = group
-        .and_then(|id| i32::try_from(id).ok())
-        .and_then(Pid::from_raw);
-    if let (Some(group), Some(signal)) = (group, Signal::from_named_raw(kind.as_raw_value())) {
-        // The process group may have exited already.
-        let _ = kill_process_group(group, signal);
-    }
-}
-
 /// Reports the command's exit status: always with `--json`, and otherwise only if it failed.
 fn show(app: &mut App, batch: &Batch, status: ExitStatus) -> Result<()> {
     if app.out.is_json() {
@@ -243,7 +238,7 @@ fn show(app: &mut App, batch: &Batch, status: ExitStatus) -> Result<()> {
                 "paths": batch.paths,
                 "revision": batch.until.revision.0,
                 "status": status.code(),
-                "signal": status.signal(),
+                "signal": os::signal_of(status),
             })
         };
         app.out.show(run, |_| String::new())?;

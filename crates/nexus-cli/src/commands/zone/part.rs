@@ -1,21 +1,17 @@
 //! The `.part` file that a zone export writes to, and from which an interrupted export resumes.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
+use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 
 use futures::stream::{self, BoxStream, StreamExt};
 use nexus_archive::{BlobName, Block, Progress as Archived, Reader, blob_named_by};
 use nexus_client::{ByteStream, Result};
-use tokio::fs::{File, OpenOptions};
+use tokio::fs::File;
 use tokio::io::{AsyncSeekExt, AsyncWriteExt, BufReader};
 
 use super::{cannot, open};
-use crate::report;
 use crate::transfer::Progress;
-
-/// An archive contains all users' files and may contain secrets, so only its owner may read it.
-const PRIVATE: u32 = 0o600;
+use crate::{os, report};
 
 /// A partial archive. It is renamed to the archive's name once it is complete.
 pub(super) struct Part {
@@ -42,16 +38,18 @@ impl Part {
 
     pub(super) async fn open(path: PathBuf) -> Result<Self> {
         let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false);
-        let file = options.mode(PRIVATE).open(&path).await;
+        options.read(true).write(true).truncate(false);
+        // An archive contains all users' files and may contain secrets, so only its owner may read it.
+        let file = os::open_private(&path, &mut options);
         let file = file.map_err(|error| cannot("could not write the archive", &path, &error))?;
         // A file that already existed still has its old mode, so set the mode explicitly.
-        if let Err(error) = file.set_permissions(Permissions::from_mode(PRIVATE)).await {
+        if let Err(error) = os::make_private(&file, &path) {
             report::warn(&format!(
                 "others may be able to read {}: {error}",
                 path.display()
             ));
         }
+        let file = File::from_std(file);
         Ok(Self { path, file })
     }
 

@@ -1,26 +1,15 @@
 //! Prepares the local destination of a download: checks what exists, replaces it, and sets
 //! attributes.
 
-use std::fs::{self, File, FileTimes, Permissions};
+use std::fs::{self, File, FileTimes};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use nexus_client::{Result, SpecialFile, Stat};
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, Timespec, Timestamps};
 
+use crate::os::{self, Links};
 use crate::transfer::disk::{cannot_write, has_etag};
-
-/// The read, write and execute bits of the owner, the group and others.
-const PERMISSIONS: u32 = 0o777;
-
-/// Whether a symbolic link to a directory counts as the directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Links {
-    Follow,
-    Refuse,
-}
 
 /// Creates a directory if none exists, and returns whether it did. With [`Links::Refuse`], a
 /// symbolic link or a file at that path is removed first.
@@ -44,39 +33,13 @@ pub(super) fn make_directory(place: &Path, links: Links) -> Result<bool> {
 /// because a program may be using it.
 pub(super) fn make_special(place: &Path, special: SpecialFile, stat: &Stat) -> Result<bool> {
     let there = fs::symlink_metadata(place);
-    if there.is_ok_and(|there| SpecialFile::of_mode(there.mode()) == Some(special)) {
+    if there.is_ok_and(|there| SpecialFile::of_mode(os::mode(&there)) == Some(special)) {
         return Ok(false);
     }
     remove_existing(place)?;
-    let time = Timespec {
-        tv_sec: stat.modified.0.div_euclid(1_000_000_000),
-        tv_nsec: stat.modified.0.rem_euclid(1_000_000_000),
-    };
-    let times = Timestamps {
-        last_access: time,
-        last_modification: time,
-    };
-    let kind = FileType::from_raw_mode(special.type_bits());
-    rustix::fs::mknodat(CWD, place, kind, Mode::empty(), 0)
-        .and_then(|()| rustix::fs::utimensat(CWD, place, &times, AtFlags::SYMLINK_NOFOLLOW))
-        .map_err(io::Error::from)
-        .and_then(|()| fs::set_permissions(place, Permissions::from_mode(stat.mode & PERMISSIONS)))
+    os::create_special(place, special, stat)
         .map(|()| true)
         .map_err(|error| cannot_write(place, &error))
-}
-
-/// Opens a directory to set its attributes.
-pub(super) fn open_directory(place: &Path, links: Links) -> io::Result<File> {
-    open(place, links, OFlags::DIRECTORY)
-}
-
-fn open(place: &Path, links: Links, kind: OFlags) -> io::Result<File> {
-    let links = match links {
-        Links::Follow => OFlags::empty(),
-        Links::Refuse => OFlags::NOFOLLOW,
-    };
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | kind | links;
-    Ok(rustix::fs::open(place, flags, Mode::empty())?.into())
 }
 
 /// Returns whether the local file already has the same content. If so, also updates its attributes.
@@ -89,7 +52,7 @@ pub(super) fn is_there(place: &Path, stat: &Stat) -> Result<bool> {
     if !has_etag(place, etag)? {
         return Ok(false);
     }
-    open(place, Links::Refuse, OFlags::empty())
+    os::open_file_for_attributes(place)
         .and_then(|file| set_attributes(&file, stat))
         .map(|()| true)
         .map_err(|error| cannot_write(place, &error))
@@ -113,5 +76,5 @@ pub(super) fn set_attributes(file: &File, stat: &Stat) -> io::Result<()> {
         _ => SystemTime::UNIX_EPOCH - since,
     };
     file.set_times(FileTimes::new().set_modified(modified))?;
-    file.set_permissions(Permissions::from_mode(stat.mode & PERMISSIONS))
+    os::set_mode(file, stat.mode)
 }

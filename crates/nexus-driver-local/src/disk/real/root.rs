@@ -3,26 +3,24 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, ResolveFlags};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
 use super::FILE_MODE;
+use crate::os::{LOOKUP, open_inside};
 
-const DIR_FLAGS: OFlags = OFlags::PATH
+const DIR_FLAGS: OFlags = LOOKUP
     .union(OFlags::DIRECTORY)
     .union(OFlags::CLOEXEC)
     .union(OFlags::NOFOLLOW);
-const INSIDE: ResolveFlags = ResolveFlags::BENEATH
-    .union(ResolveFlags::NO_SYMLINKS)
-    .union(ResolveFlags::NO_MAGICLINKS);
 
 /// The method for resolving a path without leaving the folder or following a symbolic link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Walk {
     /// The kernel enforces the restrictions in one `openat2` call.
     AtOnce,
-    /// Each directory is opened in turn. This is used where `openat2` is unavailable, such as in
-    /// gVisor and under older seccomp profiles.
+    /// Each directory is opened in turn. This is used where `openat2` is unavailable, such as on
+    /// macOS, in gVisor and under older seccomp profiles.
     StepByStep,
 }
 
@@ -34,8 +32,8 @@ pub(super) struct Root {
 
 impl Root {
     pub(super) fn new(fd: OwnedFd) -> Self {
-        let flags = OFlags::PATH | OFlags::CLOEXEC;
-        let walk = match rustix::fs::openat2(&fd, ".", flags, Mode::empty(), INSIDE) {
+        let flags = LOOKUP | OFlags::CLOEXEC;
+        let walk = match open_inside(&fd, ".", flags, Mode::empty()) {
             Err(Errno::NOSYS | Errno::PERM) => Walk::StepByStep,
             _ => Walk::AtOnce,
         };
@@ -58,7 +56,7 @@ impl Root {
             false => Mode::empty(),
         };
         match self.walk {
-            Walk::AtOnce => Ok(rustix::fs::openat2(&self.fd, path, flags, mode, INSIDE)?),
+            Walk::AtOnce => Ok(open_inside(&self.fd, path, flags, mode)?),
             Walk::StepByStep => self.walk_to(path, flags, mode),
         }
     }

@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use nexus_client::{Error, Result};
 
 use crate::io::io_error;
+use crate::os;
 
 /// Follows all symbolic links, even to a file that does not exist yet, so that no link is replaced.
 pub(super) fn resolve(file: &Path) -> Result<PathBuf> {
@@ -58,18 +58,11 @@ pub(super) fn read(file: &Path) -> Result<String> {
 fn replace(file: &Path, text: &str) -> io::Result<()> {
     let folder = file.parent().unwrap_or(file);
     fs::create_dir_all(folder)?;
-    let mut draft = tempfile::NamedTempFile::new_in(folder)?;
+    let mut draft = os::draft_like(file, folder)?;
     draft.write_all(text.as_bytes())?;
-    if let Ok(old) = fs::metadata(file) {
-        let new = draft.as_file().metadata()?;
-        if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
-            fchown(draft.as_file(), Some(old.uid()), Some(old.gid()))?;
-        }
-        draft.as_file().set_permissions(old.permissions())?;
-    }
     draft.as_file().sync_all()?;
     draft.persist(file)?;
-    fs::File::open(folder)?.sync_all()
+    os::sync_folder(folder)
 }
 
 fn unreadable(why: &io::Error) -> Error {

@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use nexus_client::{Error, Result};
-pub(super) use nexus_run::MCP_KEYS as KEYS;
+
+pub(super) use crate::os::MCP_KEYS as KEYS;
 
 /// How many digits of the hash of the configuration file's path are in the name of a key file.
 pub(super) const HASH_DIGITS: usize = 12;

@@ -41,7 +41,12 @@ impl Program {
         Ok(match self {
             Self::Claude => folder("CLAUDE_CONFIG_DIR", "").join(".claude.json"),
             Self::Cursor => home.join(".cursor/mcp.json"),
-            Self::Vscode => folder("XDG_CONFIG_HOME", ".config").join("Code/User/mcp.json"),
+            Self::Vscode => match std::env::consts::OS {
+                "macos" => home.join("Library/Application Support"),
+                "windows" => folder("APPDATA", "AppData/Roaming"),
+                _ => folder("XDG_CONFIG_HOME", ".config"),
+            }
+            .join("Code/User/mcp.json"),
             Self::Codex => folder("CODEX_HOME", ".codex").join("config.toml"),
             Self::Gemini => folder("GEMINI_CLI_HOME", "").join(".gemini/settings.json"),
             Self::Opencode => {

@@ -1,0 +1,45 @@
+//! Everything that differs between Linux, macOS and Windows, apart from mounts and runs, which only
+//! Linux has.
+
+#[cfg(not(target_os = "linux"))]
+mod elsewhere;
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(target_os = "macos")]
+mod macos;
+mod names;
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) use elsewhere::*;
+#[cfg(target_os = "linux")]
+pub(crate) use linux::*;
+#[cfg(target_os = "macos")]
+pub(crate) use macos::*;
+pub(crate) use names::{LocalNames, check_name};
+pub(crate) use nexus_backup::os::{
+    create_private_folder, is_private, make_private, open_private, sync_folder,
+};
+#[cfg(unix)]
+pub(crate) use unix::*;
+#[cfg(windows)]
+pub(crate) use windows::*;
+
+/// Whether a symbolic link to a directory counts as the directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Links {
+    Follow,
+    Refuse,
+}
+
+/// A running process.
+pub(crate) struct Process {
+    /// The program's name, without an extension.
+    pub(crate) name: String,
+    pub(crate) parent: u32,
+    /// The start time, which distinguishes the process from others that had its id.
+    pub(crate) start: String,
+}
