@@ -20,6 +20,56 @@ jobs:
           persist-credentials: false
       - run: cargo check --locked && cargo check --locked --no-default-features
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: dtolnay/rust-toolchain@1.95.0
+      - run: cargo build --locked
+      - run: python3 xtask/platforms/smoke.py target/debug/nexus "$PWD/target/debug/nexus-node"
+
+  # Windows has no node, so its job runs this one in WSL.
+  node-for-windows:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: cargo build --locked -p nexus-node
+      - uses: actions/upload-artifact@v4
+        with:
+          name: node
+          path: target/debug/nexus-node
+          retention-days: 1
+
+  windows:
+    needs: node-for-windows
+    runs-on: windows-2025
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: dtolnay/rust-toolchain@1.95.0
+        with:
+          targets: x86_64-pc-windows-gnu
+      - run: cargo build --locked -p nexus-cli --target x86_64-pc-windows-gnu
+      - uses: actions/download-artifact@v4
+        with:
+          name: node
+      - uses: Vampire/setup-wsl@v6
+        with:
+          distribution: Ubuntu-24.04
+      - run: wsl --exec install nexus-node /usr/local/bin/nexus-node
+      - run: >-
+          python xtask/platforms/smoke.py target/x86_64-pc-windows-gnu/debug/nexus.exe
+          wsl --cd /root --exec /usr/local/bin/nexus-node
+
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

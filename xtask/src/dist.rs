@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
+use crate::Options;
+use crate::cross::{Profile, Target};
+use crate::setup::Setup;
 use crate::shell::{Cargo, output, root, run};
 
 mod debian;
@@ -76,6 +79,44 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
         root().join("deploy/Containerfile"),
         out.join("Containerfile"),
     )?;
+    write_sums(&out)?;
+    println!(
+        "wrote the release files to {}; they need glibc {glibc} or later",
+        out.display()
+    );
+    Ok(())
+}
+
+/// Adds an archive with the static `nexus` for a target to the release files.
+pub(crate) fn make_for(options: Options, target: Target) -> Result<()> {
+    Setup::start(&target.tools(), options)?.finish()?;
+    let program = target.build(options.cargo(), Profile::Release)?;
+    let (out, name) = (
+        root().join("target/dist"),
+        format!("nexus-{VERSION}-{}", target.triple()),
+    );
+    let script = r#"mkdir -p "$0/$1"
+        cp "$2" LICENSE "$0/$1"
+        cp "$3/LICENSES.txt" "$0/$1/console-licenses.txt"
+        cd "$0"
+        tar --owner=0 --group=0 --sort=name -czf "$1.tar.gz" "$1"
+        rm -r "$1""#;
+    let paths = [
+        &*out,
+        Path::new(&name),
+        &*program,
+        Path::new(crate::console::VENDOR),
+    ];
+    run(
+        "sh",
+        ["-ec", script].map(Path::new).into_iter().chain(paths),
+    )?;
+    write_sums(&out)?;
+    println!("wrote {}/{name}.tar.gz", out.display());
+    Ok(())
+}
+
+fn write_sums(out: &Path) -> Result<()> {
     run(
         "sh",
         [
@@ -83,12 +124,7 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
             r#"cd "$0" && sha256sum nexus* | tee SHA256SUMS"#.as_ref(),
             out.as_os_str(),
         ],
-    )?;
-    println!(
-        "wrote the release files to {}; they need glibc {glibc} or later",
-        out.display()
-    );
-    Ok(())
+    )
 }
 
 /// Builds the source distribution, the pure wheel, and a platform wheel that contains the programs.

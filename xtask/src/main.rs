@@ -12,6 +12,7 @@ mod ci;
 mod conformance;
 mod console;
 mod containers;
+mod cross;
 mod demo;
 mod deployments;
 mod dist;
@@ -19,6 +20,7 @@ mod docs;
 mod groups;
 mod nemesis;
 mod nextest;
+mod platforms;
 mod privileges;
 mod promises;
 mod relations;
@@ -129,6 +131,18 @@ enum Command {
         /// Pack the programs in this folder, instead of building them with every driver.
         #[arg(long, value_name = "FOLDER")]
         from: Option<PathBuf>,
+        /// Build only a static `nexus` for this target, and add its archive to target/dist.
+        #[arg(long, conflicts_with = "from")]
+        target: Option<cross::Target>,
+    },
+    /// Type-check the code for macOS, and try the static `nexus` for Linux and Windows against a node, with qemu and Wine.
+    Platforms {
+        /// Build without optimisation, which is quicker.
+        #[arg(long)]
+        unoptimised: bool,
+        /// Use this node, instead of building one.
+        #[arg(long, value_name = "FILE")]
+        node: Option<PathBuf>,
     },
     /// Build and run the container image, and install and upgrade the Helm chart on a Kubernetes API server. Needs root.
     Containers {
@@ -255,7 +269,12 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(options, &arguments),
         Command::Soak { arguments } => bench::tenants(cargo, "soak", &arguments),
-        Command::Dist { from } => dist::make(cargo, from),
+        Command::Dist {
+            target: Some(target),
+            ..
+        } => dist::make_for(options, target),
+        Command::Dist { from, target: None } => dist::make(cargo, from),
+        Command::Platforms { unoptimised, node } => platforms::test(options, unoptimised, node),
         Command::Containers { programs, from } => containers::test(options, programs, &from),
         Command::Conformance => conformance::run(cargo),
         Command::Relations { folder } => relations::run(cargo, &folder),

@@ -14,7 +14,6 @@ use tracing::Span;
 use crate::{Capacity, FairSemaphore, Load, Permit};
 
 mod offload;
-#[cfg(target_os = "linux")]
 mod time_slice;
 
 pub use offload::{offload, offload_stream};
@@ -89,7 +88,6 @@ fn starter(job: Job, caller: Weak<()>) -> Job {
         let passed = Arc::clone(&kept);
         runtime.spawn_blocking(move || {
             let (job, slot) = passed.lock().take().expect("a job starts once");
-            #[cfg(target_os = "linux")]
             let _slice = slot.is_zone_busy.then(time_slice::lengthen);
             CALLER.set(Some(caller));
             drop(catch_unwind(AssertUnwindSafe(|| {

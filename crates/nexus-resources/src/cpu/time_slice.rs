@@ -3,7 +3,6 @@
 //! Linux's EEVDF scheduler lets a running thread finish its time slice, unless the thread that wakes
 //! has a shorter one. A long slice therefore removes that wait without lowering the job's share of the
 //! CPU. Unlike a nice value, it can be undone without privileges. Kernels before 6.12 ignore it.
-#![expect(unsafe_code, reason = "no dependency wraps sched_setattr(2)")]
 
 const LONG_SLICE_NS: u64 = 20_000_000;
 const DEFAULT_SLICE: u64 = 0;
@@ -22,7 +21,12 @@ impl Drop for Lengthened {
     }
 }
 
+#[cfg(not(target_os = "linux"))]
+fn set(_: u64) {}
+
 /// The slice is a hint, so a failure is ignored.
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "no dependency wraps sched_setattr(2)")]
 fn set(slice_ns: u64) {
     // SAFETY: `sched_attr` consists of integers, and the kernel accesses only `size` bytes of it.
     unsafe {
