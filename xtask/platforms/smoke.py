@@ -77,10 +77,10 @@ def files_and_undo(nexus):
     nexus("write", "/a.txt", input=b"one\r\n\x00\x1a\xff")
     assert nexus("cat", "/a.txt") == b"one\r\n\x00\x1a\xff"
     nexus("write", "/b.txt", "first")
-    nexus("--session", "mistake", "edit", "/b.txt", "first", "second")
+    nexus("--session", "mistake", "edit", "/b.txt", "--old", "first", "--new", "second")
     assert nexus("cat", "/b.txt") == b"second"
     assert b"/b.txt" in nexus("log")
-    nexus("undo", "--session", "mistake", "--yes")
+    nexus("undo", "--session", "mistake")
     assert nexus("cat", "/b.txt") == b"first"
     nexus("cat", "/missing", status=3)
 
@@ -147,13 +147,13 @@ def programs(nexus):
     nexus("locks", "run", "name:smoke", "--", *shell, "exit 9", status=9)
     nexus("mkdir", "/watched")
     nexus("write", "/watched/a", "a")
-    assert b"changed" in nexus("watch", "/watched", "--from", "0", "--count", "1", "--exec", "echo changed")
+    assert b"changed" in nexus("watch", "/watched", "--after", "0", "--wait", "--exec", "echo changed")
 
 
 def backups(nexus):
     for _ in range(2):
-        nexus("backup", "create", "home/saved")
-    nexus("backup", "verify", "home/saved")
+        nexus("backup", "home/saved")
+    nexus("backup", "check", "home/saved")
     check_private(next(Path("home/saved").rglob("*.json")))
     nexus("zones", "export", "root", "home/root.nxz")
     nexus("zones", "verify", "home/root.nxz")

@@ -14,7 +14,7 @@ const FOLDER: &str = "target/cross";
 const MACOS: &str = "aarch64-apple-darwin";
 
 /// A C compiler and linker for Linux and macOS.
-const ZIG: Tool = Tool::Local(Local::Uv("zig", "ziglang==0.15.2 cargo-zigbuild==ZIGBUILD"));
+const ZIG: Tool = Tool::Local(Local::Uv("zig", "ziglang==0.15.2 cargo-zigbuild==0.24.1"));
 const MINGW: Tool = Tool::Package(
     "gcc-mingw-w64-x86-64-win32",
     "command -v x86_64-w64-mingw32-gcc",

@@ -23,6 +23,10 @@ use bytes::Bytes;
 
 #[cfg(target_os = "linux")]
 mod arena;
+#[cfg_attr(
+    not(target_os = "linux"),
+    expect(dead_code, reason = "only pools have blocks")
+)]
 mod buffer;
 #[cfg(target_os = "linux")]
 mod numa;
