@@ -155,7 +155,7 @@ def backups(nexus):
         nexus("backup", "home/saved")
     nexus("backup", "check", "home/saved")
     check_private(next(Path("home/saved").rglob("*.json")))
-    nexus("zones", "export", "root", "home/root.nxz")
+    nexus("zones", "export", "home/root.nxz")
     nexus("zones", "verify", "home/root.nxz")
     check_private(Path("home/root.nxz"))
 
