@@ -9,7 +9,7 @@ use tokio::fs::File;
 use tokio::io::BufReader;
 
 use crate::app::App;
-use crate::io::{io_error, is_standard};
+use crate::io::{duplicate_standard_input, io_error, is_standard};
 
 mod checked;
 mod export;
@@ -113,7 +113,7 @@ impl Verify {
 async fn open(path: &Path) -> Result<BufReader<File>> {
     let file = match is_standard(path) {
         // Duplicate the descriptor, so that the `File` can own it.
-        true => crate::os::standard_input().map(File::from_std),
+        true => duplicate_standard_input().map(File::from_std),
         false => File::open(path).await,
     };
     let file = file.map_err(|error| cannot("could not read the archive", path, &error))?;

@@ -3,7 +3,6 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
-use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
 pub(crate) use std::os::unix::fs::symlink;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, fchown};
@@ -36,11 +35,6 @@ pub(crate) fn variable(name: &str) -> Option<OsString> {
 /// Returns the temporary folder that all processes agree on, whatever their variables.
 pub(crate) fn common_temporary_folder() -> PathBuf {
     "/tmp".into()
-}
-
-/// Duplicates standard input.
-pub(crate) fn standard_input() -> io::Result<File> {
-    io::stdin().as_fd().try_clone_to_owned().map(File::from)
 }
 
 /// Returns whether the terminal understands colour codes.

@@ -4,7 +4,6 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{File, FileType, Metadata};
 use std::io;
 use std::os::windows::fs::OpenOptionsExt;
-use std::os::windows::io::AsHandle;
 use std::os::windows::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -37,10 +36,6 @@ pub(crate) fn variable(name: &str) -> Option<OsString> {
 /// Agents pass `TEMP` on to their servers.
 pub(crate) fn common_temporary_folder() -> PathBuf {
     std::env::temp_dir()
-}
-
-pub(crate) fn standard_input() -> io::Result<File> {
-    io::stdin().as_handle().try_clone_to_owned().map(File::from)
 }
 
 pub(crate) fn enable_colors() -> bool {
