@@ -167,7 +167,7 @@ def folder(nexus):
     assert read_tree("clone") == TREE
     write_tree("clone", {"d/local.txt": b"local"})
     nexus("write", "/project/remote.txt", "remote")
-    nexus("folder", "sync", cwd="clone")
+    nexus("folder", "sync", "clone")
     assert read_tree("clone") == {**TREE, "d/local.txt": b"local", "remote.txt": b"remote"}
     assert nexus("cat", "/project/d/local.txt") == b"local"
 

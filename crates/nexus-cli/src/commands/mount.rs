@@ -23,6 +23,9 @@ mod serve;
 #[cfg(target_os = "linux")]
 mod unmount;
 
+#[cfg(target_os = "linux")]
+pub(super) use crate::os::signals;
+
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Mounting needs root, or fusermount3 from the package fuse3.

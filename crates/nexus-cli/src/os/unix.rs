@@ -17,7 +17,7 @@ pub(crate) use tokio::signal::unix::SignalKind;
 
 use super::Links;
 
-mod signals;
+pub(crate) mod signals;
 
 pub(crate) use signals::{Signals, Terminations};
 
