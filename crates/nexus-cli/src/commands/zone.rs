@@ -1,7 +1,6 @@
 //! `nexus zones`: manages, moves, mounts and shares the zones of a node, and exports,
 //! verifies and restores zone archives.
 
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -10,7 +9,7 @@ use tokio::fs::File;
 use tokio::io::BufReader;
 
 use crate::app::App;
-use crate::io::{io_error, is_standard};
+use crate::io::{duplicate_standard_input, io_error, is_standard};
 
 mod checked;
 mod export;
@@ -114,10 +113,7 @@ impl Verify {
 async fn open(path: &Path) -> Result<BufReader<File>> {
     let file = match is_standard(path) {
         // Duplicate the descriptor, so that the `File` can own it.
-        true => std::io::stdin()
-            .as_fd()
-            .try_clone_to_owned()
-            .map(|input| File::from_std(input.into())),
+        true => duplicate_standard_input().map(File::from_std),
         false => File::open(path).await,
     };
     let file = file.map_err(|error| cannot("could not read the archive", path, &error))?;
