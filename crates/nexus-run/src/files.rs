@@ -21,13 +21,15 @@ const INDEX_BYTES_MAX: u64 = 256 << 20;
 
 impl Contents {
     /// Opens the content of a file that is or was at `path`. Returns `None` if the content was only
-    /// in the real file and that file has changed or is unreadable.
+    /// in the real file and that file has changed or, in a run in place, is unreadable.
     pub(crate) fn bytes_of(&self, path: &Path, file: &FileState) -> io::Result<Option<File>> {
         if let Some(content) = file.content() {
             return self.open(content).map(Some);
         }
         let opened = match real::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => None,
+            Err(error) if self.is_in_place && error.kind() == io::ErrorKind::PermissionDenied => {
+                None
+            }
             opened => real::present(opened)?,
         };
         let Some(real) = opened else {

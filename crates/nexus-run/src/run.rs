@@ -309,6 +309,8 @@ impl State {
                 entry.before = step.from.clone();
             }
             if let Some(later) = self.stage.get(&path) {
+                // In place, the later state may include what the user has changed since the keep.
+                entry.stale |= self.baseline_max.is_some() && later.now != entry.now;
                 entry.now = later.now.clone();
             } else if later_logs.contains(&path) {
                 entry.now = None;
@@ -343,6 +345,7 @@ impl Run {
             let message = "this run was created by a later version of Nexus; use that version";
             return Err(Error::unsupported(message).with("run", name));
         }
+        contents.is_in_place = state.baseline_max.is_some();
         Ok(Self {
             name: name.to_owned(),
             folder,

@@ -195,6 +195,7 @@ impl Runs {
         let begin = || {
             let mut run = Run::replay(name, &self.places, Journal::take(folder.join(JOURNAL))?)?;
             fs::create_dir(folder.join(CONTENTS)).could_not(verb, &folder)?;
+            run.contents.is_in_place = baseline_max.is_some();
             run.record_durably(Record::Begun {
                 format: baseline_max.map_or(STAGED_FORMAT, |_| FORMAT),
                 project: project.to_owned(),

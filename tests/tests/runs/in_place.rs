@@ -167,6 +167,7 @@ fn writes_are_confined_and_other_rules_are_refused() {
         for flag in --hidden=docs --ask=docs --deny=docs --read-only=docs --net=none --allow-host=a.test --secret=HOME@a.test --max-memory=1G; do
             refused "cannot enforce" $run $flag -- touch ran
         done
+        for flag in --on=nx:/a --in-folder; do refused "cannot be used with" $run $flag -- touch ran; done
         mkdir .nexus; echo 'hidden = ["docs"]' > .nexus/run.toml; refused ".nexus/run.toml" $run -- touch ran
         echo 'allow = ["~/open"]' > .nexus/run.toml; refused "can only restrict" $run -- touch ran; rm -r .nexus
         mkdir -p $DESK/config/nexus; printf '[network]\nmode = "none"\n' > $DESK/config/nexus/run.toml

@@ -25,12 +25,15 @@ pub(crate) struct Contents {
     /// The number of bytes that may still be stored, if there is a limit.
     room: Option<AtomicI64>,
     is_full: AtomicBool,
+    /// Whether the store is that of a run in place, whose commands can make real files unreadable.
+    pub(crate) is_in_place: bool,
 }
 
 impl Contents {
     pub(crate) fn new(folder: PathBuf) -> Self {
         Self {
             folder,
+            is_in_place: false,
             next: AtomicU64::new(1),
             room: None,
             is_full: AtomicBool::new(false),

@@ -97,14 +97,22 @@ impl Run {
             .filter(|it| !settings.keeps_on_drop(&it.path))
             .collect();
         let sets = Vec::from_iter(changes.iter().map(|it| Set(it.path.clone(), None)));
-        if self.effective_changes(changes.into_iter())?.is_empty() {
-            return Ok(finished);
+        let mut outcome = match self.effective_changes(changes.into_iter())?.is_empty() {
+            true => finished,
+            false => Some(self.restore(sets, on_conflict, true)?),
+        };
+        if let Some(outcome) = &mut outcome {
+            outcome.notes.extend(self.unrestorable());
         }
-        let mut outcome = self.restore(sets, on_conflict, true)?;
+        Ok(outcome)
+    }
+
+    /// Returns the notices about the changes of a run in place that a drop cannot revert.
+    #[must_use]
+    pub fn unrestorable(&self) -> Vec<String> {
         let notices = self.state.in_all.notices.iter();
         let unprotected = notices.filter(|it| it.starts_with(NOT_PROTECTED));
-        outcome.notes.extend(unprotected.cloned());
-        Ok(Some(outcome))
+        unprotected.cloned().collect()
     }
 
     /// Reverts the changes at and below some paths.
@@ -181,8 +189,17 @@ impl Run {
         let _folder = lock.transpose()?;
         let mut plan = self.plan_restoring(&sets)?;
         if on_conflict == OnConflict::Overwrite && !plan.conflicts.is_empty() {
+            let paths = plan.conflicts.iter().map(|(path, _)| path);
+            let earlier: Vec<Set> = paths
+                .map(|path| Set(path.clone(), self.state.stage.get(path).cloned()))
+                .collect();
             self.adopt_conflicts(&plan)?;
-            plan = self.plan_restoring(&sets)?;
+            let forced = self.plan_restoring(&sets);
+            if !forced.as_ref().is_ok_and(|it| it.conflicts.is_empty()) {
+                // Otherwise a later drop would overwrite the user's versions without being forced.
+                self.record_durably(Record::Pinned { sets: earlier })?;
+            }
+            plan = forced?;
         }
         let outcome = self.outcome(&plan, on_conflict);
         if outcome.applied && is_drop {

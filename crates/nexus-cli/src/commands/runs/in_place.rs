@@ -10,17 +10,19 @@ use super::flags::Flags;
 use super::show::{self, Direction};
 use super::{enter, here};
 use crate::app::App;
-use crate::format::parse_size;
+use crate::format::{parse_size, printable};
 use crate::report;
 
+// clap waives `requires` if the required flag conflicts with a given one, so each conflict is named.
 #[derive(Args, Debug)]
 pub(super) struct PlaceFlags {
     /// Let the command change the real folder, and save a baseline that a drop restores; this needs
     /// neither FUSE nor user namespaces, and protects less
-    #[arg(long, conflicts_with = "on")]
+    #[arg(long, conflicts_with_all = ["on", "in_folder"])]
     pub(super) in_place: bool,
     /// The maximum size of the baseline; a file above a 32nd of it is not protected [default: 4GiB]
     #[arg(long, value_name = "SIZE", value_parser = parse_size, requires = "in_place")]
+    #[arg(conflicts_with_all = ["on", "in_folder"])]
     max_baseline: Option<u64>,
 }
 
@@ -47,12 +49,18 @@ pub(super) fn restore(app: &mut App, runs: &Runs, name: &str, force: bool) -> Re
         true => OnConflict::Overwrite,
         false => OnConflict::Stop,
     };
-    let restored = runs
-        .take(name)
-        .and_then(|mut run| run.restore_baseline(on_conflict));
+    let restored = runs.take(name).and_then(|mut run| {
+        let outcome = run.restore_baseline(on_conflict)?;
+        Ok((outcome, run.unrestorable()))
+    });
     match restored {
-        Ok(None) => Ok(false),
-        Ok(Some(outcome)) => {
+        Ok((None, notices)) => {
+            for notice in notices {
+                report::warn(&printable(&notice));
+            }
+            Ok(false)
+        }
+        Ok((Some(outcome), _)) => {
             show::outcome(app, name, &Reply::Outcome(outcome), Direction::Drop).map(|()| true)
         }
         // The folder is gone, or the journal is damaged.
