@@ -32,7 +32,6 @@ mod tree;
 
 use disk::Disk;
 use plan::{Action, Plan, Step};
-pub(crate) use platform::run_to_end;
 pub(crate) use report::Report;
 use state::State;
 use tree::{Item, Side};

@@ -19,7 +19,7 @@ pub(crate) use elsewhere::*;
 pub(crate) use linux::*;
 #[cfg(target_os = "macos")]
 pub(crate) use macos::*;
-pub(crate) use names::{LocalNames, check_name};
+pub(crate) use names::{LocalNames, check_name, windows_forbids};
 pub(crate) use nexus_backup::os::{
     create_private_folder, is_private, make_private, open_private, sync_folder,
 };

@@ -47,7 +47,7 @@ impl Filesystem {
         if is_reserved(name) {
             return Some(Reason::Reserved);
         }
-        (self.is_windows && super::platform::windows_forbids(name)).then_some(Reason::Forbidden)
+        (self.is_windows && crate::os::windows_forbids(name)).then_some(Reason::Forbidden)
     }
 }
 

@@ -5,24 +5,10 @@ use std::io;
 #[cfg(unix)]
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
-
-use tokio::process::Command;
 
 use super::tree::Stamp;
 
 pub(super) const IS_WINDOWS: bool = cfg!(windows);
-
-/// Returns whether Windows refuses a name, or takes it for another name or for a device.
-pub(super) fn windows_forbids(name: &str) -> bool {
-    let stem = name.split('.').next().unwrap_or(name).trim_end_matches(' ');
-    let stem = stem.to_ascii_uppercase();
-    let port = stem.strip_prefix("COM").or(stem.strip_prefix("LPT"));
-    name.ends_with(['.', ' '])
-        || name.contains(|letter: char| letter < ' ' || r#"\:*?"<>|"#.contains(letter))
-        || ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"].contains(&stem.as_str())
-        || port.is_some_and(|it| it.chars().count() == 1 && "0123456789¹²³".contains(it))
-}
 
 #[cfg(unix)]
 pub(super) fn stamp(metadata: &Metadata) -> Stamp {
@@ -143,37 +129,4 @@ pub(super) fn flush(places: &[PathBuf]) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// Runs a command until it exits. Requests to end this process go to the command instead.
-#[cfg(unix)]
-pub(crate) async fn run_to_end(command: &mut Command) -> io::Result<ExitStatus> {
-    use rustix::process::{Pid, Signal, kill_process};
-    use tokio::signal::unix::{SignalKind, signal};
-
-    // The terminal sends Ctrl-C to the command too.
-    let _interrupts = signal(SignalKind::interrupt())?;
-    let mut terminations = signal(SignalKind::terminate())?;
-    let mut hangups = signal(SignalKind::hangup())?;
-    let mut child = command.spawn()?;
-    loop {
-        let received = tokio::select! {
-            status = child.wait() => return status,
-            _ = terminations.recv() => Signal::TERM,
-            _ = hangups.recv() => Signal::HUP,
-        };
-        let id = child.id().and_then(|id| i32::try_from(id).ok());
-        if let Some(pid) = id.and_then(Pid::from_raw) {
-            // The command may have exited already.
-            let _ = kill_process(pid, received);
-        }
-    }
-}
-
-/// The console sends Ctrl-C and Ctrl-Break to the command too.
-#[cfg(windows)]
-pub(crate) async fn run_to_end(command: &mut Command) -> io::Result<ExitStatus> {
-    let _interrupts = tokio::signal::windows::ctrl_c()?;
-    let _breaks = tokio::signal::windows::ctrl_break()?;
-    command.spawn()?.wait().await
 }

@@ -29,6 +29,11 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
         .map_or(Ok(()), |why| Err(refused(why, name)))
 }
 
+/// Returns whether Windows refuses a name, or takes it for another name or for a device.
+pub(crate) fn windows_forbids(name: &str) -> bool {
+    System::Windows.problem(name).is_some()
+}
+
 /// Checks the paths of a tree, in which each directory comes directly before its contents.
 pub(crate) struct LocalNames {
     system: System,

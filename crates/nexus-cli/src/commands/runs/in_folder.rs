@@ -2,18 +2,22 @@
 //! without a sandbox, and pushes. A proposing key cannot fork, so it clones the directory itself.
 
 use std::ffi::OsString;
+use std::io;
 use std::path::Path;
+use std::process::ExitStatus;
 use std::time::Instant;
 
 use nexus_client::{Error, Result};
 use nexus_run::{Places, Runs};
 use nexus_service_api::{Entropy, SystemEntropy};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::{Flags, drop_run, here, on_node, show};
 use crate::app::App;
 use crate::exit::Exit;
-use crate::folder::{Direction, Folder, Options, proposal_of, run_to_end};
+use crate::folder::{Direction, Folder, Options, proposal_of};
 use crate::format::shell_word;
 use crate::io::io_error;
 use crate::location::RemotePath;
@@ -183,10 +187,31 @@ async fn work(
     Ok(())
 }
 
+/// Runs a command until it exits. Requests to end this process go to the command instead.
+async fn run_to_end(command: &mut Command) -> io::Result<ExitStatus> {
+    // The terminal sends Ctrl-C to the command too.
+    let _interrupts = signal(SignalKind::interrupt())?;
+    let mut terminations = signal(SignalKind::terminate())?;
+    let mut hangups = signal(SignalKind::hangup())?;
+    let mut child = command.spawn()?;
+    loop {
+        let received = tokio::select! {
+            status = child.wait() => return status,
+            _ = terminations.recv() => Signal::TERM,
+            _ = hangups.recv() => Signal::HUP,
+        };
+        let id = child.id().and_then(|id| i32::try_from(id).ok());
+        if let Some(pid) = id.and_then(Pid::from_raw) {
+            // The command may have exited already.
+            let _ = kill_process(pid, received);
+        }
+    }
+}
+
 /// Removes the folder of a run, if it has one.
 pub(super) fn remove(place: &Path) -> Result<()> {
     match std::fs::remove_dir_all(place) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
             let message = "could not remove the run's folder; delete it yourself";
             Err(io_error(message, &error).with("folder", place.display()))
         }
