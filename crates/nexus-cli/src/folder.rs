@@ -192,9 +192,11 @@ impl Folder {
                 Box::pin(self.observe()).await?;
             }
             if !self.report.needs_round {
-                break;
+                return Ok(());
             }
         }
+        let unfinished = "files kept changing, so some may not be in step; run the command again";
+        self.report.warnings.insert(unfinished.to_owned());
         Ok(())
     }
 

@@ -157,7 +157,10 @@ impl Report {
 
     /// Returns whether every step was applied, without a conflict.
     pub(crate) fn is_complete(&self) -> bool {
-        self.error.is_none() && self.failures.is_empty() && self.conflicts.is_empty()
+        self.error.is_none()
+            && !self.needs_round
+            && self.failures.is_empty()
+            && self.conflicts.is_empty()
     }
 
     /// Returns the local paths that are ignored or were skipped.
@@ -214,7 +217,7 @@ impl Report {
         }
         app.exit = match self.failures.values().next() {
             Some(error) => error.kind().into(),
-            None if self.conflicts.is_empty() => Exit::Ok,
+            None if self.conflicts.is_empty() && !self.needs_round => Exit::Ok,
             None => Exit::Conflict,
         };
         app.out.flush()?;
