@@ -4,11 +4,30 @@ use std::path::Path;
 
 use nexus_kernel::{Error, Result};
 
-use super::sources::{NetworkTable, PROJECT_FILE, USER_FILE, tables};
+use super::Access;
+use super::sources::{NetworkTable, PROJECT_FILE, USER_FILE, given, tables};
 use crate::controls::Controls;
 use crate::network::rules::{HostRule, HostRules, NetworkRules, Permission};
 use crate::network::secrets::Secret;
 use crate::paths::Places;
+
+impl Places {
+    /// Describes a rule from the user's or the project's files that restricts a command in `project`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if a rule file is invalid.
+    pub fn restriction(&self, project: &Path) -> Result<Option<String>> {
+        let mut rules = given(self, project, &[])?.into_iter();
+        if let Some((rule, Some(file))) = rules.find(|(rule, _)| rule.access != Access::Allow) {
+            let (access, path, file) = (rule.access, rule.path.display(), file.display());
+            return Ok(Some(format!("`{access} {path}` in {file}")));
+        }
+        let (hosts, secrets) = network(self, project, &Controls::default())?;
+        let restricts = hosts.restrict() || !secrets.is_empty();
+        Ok(restricts.then(|| "[network] in a run.toml".to_owned()))
+    }
+}
 
 /// Combines the network rules of the user's file, the project's file and the run.
 pub(crate) fn network(

@@ -221,33 +221,6 @@ pub(crate) fn given(
     Ok(all.into_values().collect())
 }
 
-impl Places {
-    /// Returns a rule file of the user or of the project that restricts a command in `project`.
-    ///
-    /// # Errors
-    ///
-    /// Returns `InvalidArgument` if a rule file is invalid.
-    pub fn restricting_file(&self, project: &Path) -> Result<Option<PathBuf>> {
-        let restricts = |table: &Table| {
-            let paths = [&table.read_only, &table.ask, &table.deny, &table.hidden];
-            paths.iter().any(|it| !it.is_empty())
-                || table.network.as_ref().is_some_and(|it| {
-                    it.mode.is_some_and(|mode| mode != NetworkMode::Open)
-                        || it.allow.is_some()
-                        || [&it.ask, &it.deny, &it.secrets]
-                            .iter()
-                            .any(|list| list.iter().flatten().next().is_some())
-                })
-        };
-        for file in [self.config.join(USER_FILE), project.join(PROJECT_FILE)] {
-            if tables(&file, "", self, project)?.iter().any(restricts) {
-                return Ok(Some(file));
-            }
-        }
-        Ok(None)
-    }
-}
-
 /// Reads the rules in a file, or those in the text `usual` if the file does not exist.
 fn read(file: &Path, usual: &str, places: &Places, project: &Path) -> Result<Vec<Rule>> {
     let parts = tables(file, usual, places, project)?.into_iter();

@@ -89,12 +89,12 @@ fn check_rules(places: &Places, here: &Path, flags: &Flags) -> Result<()> {
              leave them out, or run with FUSE",
         ));
     }
-    match places.restricting_file(here)? {
-        Some(file) => Err(Error::unsupported(
-            "--in-folder cannot enforce the rules in this file, because the command runs without a \
-             sandbox; remove them, or run with FUSE",
+    match places.restriction(here)? {
+        Some(rule) => Err(Error::unsupported(
+            "--in-folder cannot enforce this rule, because the command runs without a sandbox; \
+             remove it, or run with FUSE",
         )
-        .with("file", file.display())),
+        .with("rule", rule)),
         None => Ok(()),
     }
 }
