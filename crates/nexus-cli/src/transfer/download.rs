@@ -202,7 +202,7 @@ impl DiskWriter {
         self.progress.aside(|| {
             warn(&format!(
                 "left out {place}: {kind} are not created on this system"
-            ))
+            ));
         });
         self.tasks.count(Summary {
             left_out: 1,

@@ -37,7 +37,7 @@ pub(super) async fn begin(
         None => None,
     };
     let run = runs.begin(&name, &here()?, fork)?;
-    run_first(app, runs, run, session, flags, is_named).await
+    Box::pin(run_first(app, runs, run, session, flags, is_named)).await
 }
 
 /// Runs the first command of a new run. A run without a name of the user's is dropped if it changed nothing.

@@ -39,7 +39,7 @@ impl PlaceFlags {
         let name = name.unwrap_or_else(|| runs.free_name());
         let baseline_max = self.max_baseline.unwrap_or(BASELINE_BYTES_MAX);
         let run = runs.begin_in_place(&name, &here()?, baseline_max)?;
-        enter::run_first(app, runs, run, session, flags, is_named).await
+        Box::pin(enter::run_first(app, runs, run, session, flags, is_named)).await
     }
 }
 
