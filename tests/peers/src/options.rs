@@ -11,7 +11,8 @@ use crate::enclosure::Stage;
 /// Benchmarks Nexus against JuiceFS, MinIO and etcd on loopback, and prints medians and ratios.
 ///
 /// Needs root, git, ip, unshare and micromamba. The rows git, small, work and large also need
-/// pip, unless --juicefs is given. The rows work also need tar, make and cc.
+/// pip, unless --juicefs is given. The rows work also need tar, make and cc, and the rows
+/// folder need unison and GNU time.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask bench peers")]
 pub(crate) struct Options {
@@ -106,6 +107,8 @@ pub(crate) enum Group {
     Backup,
     /// Reads that are recorded, and reads beside them, against a node that records none.
     Audit,
+    /// nexus folder on 100,000 files: the first clone, an idle pass and one edit, against unison.
+    Folder,
 }
 
 /// A row of the group `work`.

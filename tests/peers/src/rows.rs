@@ -4,6 +4,7 @@ mod audit;
 mod backup;
 mod change;
 mod disk;
+mod folder;
 mod git;
 mod large;
 mod mounts;
@@ -34,6 +35,7 @@ pub(crate) fn measure(group: Group, site: &Site, report: &mut Report) -> Result<
         Group::Change => change::measure,
         Group::Backup => backup::measure,
         Group::Audit => audit::measure,
+        Group::Folder => folder::measure,
     };
     measure(site, report)
 }

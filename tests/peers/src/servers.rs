@@ -6,6 +6,7 @@ pub(crate) mod juicefs;
 pub(crate) mod memory;
 pub(crate) mod minio;
 pub(crate) mod nexus;
+pub(crate) mod unison;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering};
