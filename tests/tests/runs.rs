@@ -16,6 +16,7 @@ mod git;
 mod git_model;
 mod harm;
 mod in_place;
+mod in_place_git;
 mod jobs;
 mod keeping;
 mod kills;

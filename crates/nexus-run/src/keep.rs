@@ -23,6 +23,7 @@ use crate::stage::Change;
 pub(crate) mod file_groups;
 mod picking;
 mod plan;
+mod references;
 pub(crate) mod restoring;
 mod saving;
 mod steps;
@@ -164,7 +165,7 @@ impl Run {
 
     fn fulfil(&mut self, mut wishes: Wishes, options: &KeepOptions) -> Result<Outcome> {
         if self.is_in_place() {
-            return self.accept(wishes, options.dry_run);
+            return self.accept(wishes, options);
         }
         if !self.state.unfinished.is_empty()
             && !self.state.keeps.last().is_some_and(Keep::is_unfinished)

@@ -9,6 +9,7 @@ use nexus_kernel::Result;
 use nexus_text::{LINE_STEPS_MAX, LineCodec, Merged, merge_file};
 
 use super::file_groups::{group_of, unfit, whole_state};
+use super::references::Reference;
 use crate::failure::Context;
 use crate::file_state::{Body, FileState, is_directory};
 use crate::files::contents::Contents;
@@ -55,6 +56,8 @@ pub(super) struct Plan {
     /// The conflicts in files that are not worth stopping for.
     pub(super) skipped: Vec<PathBuf>,
     pub(super) conflicts: Vec<(PathBuf, String)>,
+    /// The git references that a restoration affects.
+    pub(super) references: Vec<Reference>,
 }
 
 /// How to resolve conflicts.
@@ -136,7 +139,10 @@ impl Plan {
         plan.spare_full_directories(&mut steps)?;
         plan.provide_directories(&mut steps)?;
         let left: HashSet<_> = plan.left().map(Path::to_owned).collect();
-        steps.retain(|path, _| !left.contains(group_of(path)));
+        // With its objects, the user can restore the references of a repository that is left.
+        steps.retain(|path, step| {
+            !left.contains(group_of(path)) || policy.repairs_objects && adds_object(step)
+        });
         plan.merged.retain(|path| steps.contains_key(path));
         plan.not_empty
             .retain(|path| git::directory_of(path).is_none());
@@ -212,6 +218,12 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// Returns whether a step adds a git object to a store that exists.
+fn adds_object(step: &Change) -> bool {
+    let store = step.path.ancestors().find(|it| it.ends_with("objects"));
+    step.from.is_none() && git::is_object(&step.path) && store.is_some_and(real::is_directory)
 }
 
 /// Adds a no-op step for each read-only parent directory, so that it is made writable temporarily,

@@ -3,7 +3,7 @@
 //! A keep only releases entries of the stage. A drop, and going back to a point, *restore* another state: they plan
 //! and take steps as a keep does, so they merge with later edits, stop at conflicts, and resume after a crash.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -12,8 +12,9 @@ use nexus_kernel::{Error, Result};
 
 use super::file_groups::group_of;
 use super::plan::{PendingChange, Plan, Policy};
+use super::references::{Reference, affected};
 use super::wishes::Wishes;
-use super::{OnConflict, Outcome, steps};
+use super::{KeepOptions, OnConflict, Outcome, steps};
 use crate::dropping::Dropped;
 use crate::failure::Context;
 use crate::file_state::{Body, FileState, is_directory};
@@ -59,7 +60,7 @@ impl Run {
     }
 
     /// Keeps changes, so that a drop no longer reverts them.
-    pub(super) fn accept(&mut self, wishes: Wishes, is_dry_run: bool) -> Result<Outcome> {
+    pub(super) fn accept(&mut self, wishes: Wishes, options: &KeepOptions) -> Result<Outcome> {
         let changes = self.effective_changes(wishes.pending.into_iter().map(|it| it.change))?;
         let summary = self.summarize(changes.iter().cloned())?;
         let mut outcome = Outcome {
@@ -68,7 +69,7 @@ impl Run {
             files: summary.files,
             ..Outcome::default()
         };
-        if is_dry_run {
+        if options.dry_run {
             outcome.lines = summary.lines;
         } else if !changes.is_empty() {
             let warnings = self.warnings(&changes)?.into_iter();
@@ -79,6 +80,13 @@ impl Run {
                 paths: wishes.leaving.into_iter().map(AnyPath).collect(),
                 rest: wishes.rest,
             })?;
+        }
+        if !options.paths.is_empty() {
+            let reverted: Vec<Change> = changes.iter().map(Change::reversed).collect();
+            let references = affected(&self.contents, reverted.iter());
+            let left = references.iter().filter_map(Reference::left);
+            let notes = left.map(|it| format!("a git repository is kept as a whole, so {it}"));
+            outcome.notes.extend(notes);
         }
         Ok(outcome)
     }
@@ -188,6 +196,7 @@ impl Run {
         let lock = (!self.is_live).then(|| lock_folder(&self.state.project));
         let _folder = lock.transpose()?;
         let mut plan = self.plan_restoring(&sets)?;
+        let mut lost = Vec::<Reference>::new();
         if on_conflict == OnConflict::Overwrite && !plan.conflicts.is_empty() {
             let paths = plan.conflicts.iter().map(|(path, _)| path);
             let earlier: Vec<Set> = paths
@@ -199,9 +208,19 @@ impl Run {
                 // Otherwise a later drop would overwrite the user's versions without being forced.
                 self.record_durably(Record::Pinned { sets: earlier })?;
             }
+            lost = std::mem::take(&mut plan.references);
             plan = forced?;
+            let moved = affected(&self.contents, plan.steps.iter());
+            let moved = moved.iter().filter(|it| it.moves_cleanly());
+            let moved: HashSet<PathBuf> = moved.map(Reference::path).collect();
+            lost.retain(|it| moved.contains(&it.path()));
         }
-        let outcome = self.outcome(&plan, on_conflict);
+        let mut outcome = self.outcome(&plan, on_conflict);
+        outcome.notes = self.repository_notes(&plan, outcome.applied, is_drop);
+        if outcome.applied {
+            let notes = lost.iter().filter_map(|it| it.lost("overwrote"));
+            outcome.notes.extend(notes);
+        }
         if outcome.applied && is_drop {
             let label = BEFORE_DROPPING.to_owned();
             self.record(Record::Point { label })?;
@@ -213,6 +232,37 @@ impl Run {
             self.write_back(plan, sets, None)?;
         }
         Ok(outcome)
+    }
+
+    /// Says what becomes of the references that a plan does not simply restore.
+    fn repository_notes(&self, plan: &Plan, is_applied: bool, is_drop: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        let repositories: BTreeSet<&Path> = plan.left().filter_map(git::directory_of).collect();
+        for top in repositories {
+            let shown = self.shown(top);
+            let references = plan.references.iter();
+            let references = references.filter(|it| git::directory_of(&it.path()) == Some(top));
+            if is_applied {
+                notes.push(format!(
+                    "{shown} is restored only as a whole, so its branches, tags, HEAD and index were left as they are"
+                ));
+                notes.extend(references.filter_map(Reference::left));
+            } else if is_drop {
+                notes.push(format!(
+                    "{shown} is restored or kept as a whole: keeping one of its files keeps the run's commits too, \
+                     and after --force you may have to `git add` your staged files again"
+                ));
+                notes.extend(references.filter_map(|it| it.lost("can overwrite")));
+            } else {
+                notes.push(format!(
+                    "{shown} is restored only as a whole: skipping the conflict leaves all its branches and tags as they are"
+                ));
+            }
+        }
+        if is_applied {
+            notes.extend(plan.references.iter().filter_map(Reference::stuck));
+        }
+        notes
     }
 
     /// Makes the user's versions of the conflicting files the run's, so that an undo brings them back.
@@ -258,7 +308,7 @@ impl Run {
             .iter()
             .filter(|it| it.to.is_none() && it.path.ends_with("objects"));
         let going: HashSet<PathBuf> = going.map(|it| it.path.clone()).collect();
-        let mut pending = Vec::new();
+        let mut pending = Vec::<PendingChange>::new();
         for change in changes {
             let path = &change.path;
             // Later commits may refer to new git objects, so those stay unless their whole store is removed.
@@ -281,7 +331,18 @@ impl Run {
             repairs_objects: true,
             ..Policy::default()
         };
-        self.plan(pending, &policy)
+        let references = affected(&self.contents, pending.iter().map(|it| &it.change));
+        let clean = references.iter().filter(|it| it.moves_cleanly());
+        let clean: HashSet<PathBuf> = clean.map(Reference::path).collect();
+        for PendingChange { change, .. } in &mut pending {
+            // `git gc` has only packed this reference, and a file of its own takes precedence again.
+            if clean.contains(&change.path) && matches!(real::thing(&change.path), Ok(None)) {
+                change.from = None;
+            }
+        }
+        let mut plan = self.plan(pending, &policy)?;
+        plan.references = references;
+        Ok(plan)
     }
 
     /// The stage has a database as one file, so its real logs must go when it is replaced.

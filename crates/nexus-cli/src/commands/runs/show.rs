@@ -376,6 +376,9 @@ fn conclusion(name: &str, outcome: &Outcome, way: Direction) -> String {
             "nothing was restored: `nexus run keep {name} PATH` exempts a file from the drop, and --force \
              overwrites your changes, which an undo brings back"
         ),
+        (Direction::Undo, true) if outcome.in_place && !outcome.conflicts.is_empty() => {
+            format!("not all changes of {name} are back: those with a conflict were skipped")
+        }
         (Direction::Undo, true) if outcome.in_place => {
             format!("the changes of {name} are in the folder, and can be kept or dropped again")
         }
