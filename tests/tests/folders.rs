@@ -4,6 +4,7 @@
 mod bad_input;
 mod converging;
 mod everyday;
+mod recovering;
 mod running;
 mod traps;
 

@@ -17,6 +17,7 @@ use crate::transfer::Progress;
 
 mod disk;
 mod download;
+mod history;
 mod merge;
 mod names;
 mod observe;
@@ -133,6 +134,12 @@ impl Folder {
             report: Report::default(),
             cost: Duration::ZERO,
         })
+    }
+
+    /// Stores the state again if it was deleted while the folder was open, as `git clean -x` does.
+    /// After an error, the folder must not be used.
+    pub(crate) fn restore_state(&mut self) -> Result<()> {
+        self.disk.restore(&self.state)
     }
 
     /// Returns the absolute path of the directory on the node.

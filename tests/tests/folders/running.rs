@@ -72,3 +72,30 @@ fn a_proposing_key_proposes_and_rules_are_refused() {
     sh(admin.folder(), rules);
     assert!(refused("run --on /p --in-folder -- true").contains("run.toml"));
 }
+
+#[test]
+fn the_work_is_pushed_although_the_command_deleted_the_state() {
+    let home = Home::new();
+    let node = home.start();
+    put(&node, &[("a", "old\n")]);
+    let (cli, script) = (node.cli(), "echo new > a; rm -r .nexus-folder");
+    let said = start(&cli, "one", script).wait_for_success(WAIT_MAX);
+    assert!(!said.contains("--net"), "{said}");
+    nexus(&cli, "run keep one");
+    assert_eq!(on_node(&node.http())["a"], "new\n");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_folder_stays_while_a_process_runs_in_it() {
+    let home = Home::new();
+    let node = home.start();
+    put(&node, &[("a", "old\n")]);
+    let (cli, script) = (node.cli(), "tail -f a > /dev/null 2>&1 & echo $! > pid");
+    let said = start(&cli, "one", script).wait_for_success(WAIT_MAX);
+    let pid = node.http().read("/p.run-one/pid").ok().text();
+    sh(cli.folder(), &format!("kill {} || true", pid.trim()));
+    assert!(said.contains("a process still runs in it"), "{said}");
+    let left = files_in(&cli.folder().join(".local/share/nexus/runs/.folders"));
+    assert!(left.contains_key("one/pid"), "{left:?}");
+}

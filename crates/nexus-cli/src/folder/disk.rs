@@ -62,7 +62,8 @@ pub(super) fn find_root(start: &Path) -> Result<PathBuf> {
 fn no_folder(place: &Path) -> Error {
     Error::not_found(
         "this is not a synchronised folder, so nothing was changed; check that its disk is \
-         mounted, or create it with `nexus folder clone`",
+         mounted; if it is new or has lost its .nexus-folder, run `nexus folder clone nx:DIRECTORY \
+         FOLDER`, which deletes nothing, and then `nexus folder sync FOLDER`",
     )
     .with(LOCAL_PATH, place.display())
 }
@@ -169,6 +170,17 @@ impl Disk {
             true => Ok(()),
             false => Err(no_folder(&self.root)),
         }
+    }
+
+    /// Creates the state folder again if the folder has lost it.
+    pub(super) fn restore(&mut self, state: &State) -> Result<()> {
+        if self.check_root().is_ok() || !self.root.is_dir() {
+            return Ok(());
+        }
+        // The old lock file may still be there.
+        drop(self.lock.take());
+        self.lock = Some(lock(&self.root.join(STATE_FOLDER))?);
+        self.save(state)
     }
 
     pub(super) fn load(&self) -> Result<State> {

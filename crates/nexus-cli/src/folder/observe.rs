@@ -11,6 +11,7 @@ use nexus_client::{
 use nexus_service_api::{Clock, SystemClock};
 use nexus_types::Etag;
 
+use super::history::Past;
 use super::names::stays_inside;
 use super::state::{CLOSED, Revisions, zone_of};
 use super::tree::{Item, Reason, Tree, below, parent, upwards};
@@ -164,9 +165,19 @@ impl Folder {
                 || page.next.is_some()
                 || is_other_history(stored, now)
                 || (proposes && now != stored)
-                || !self.apply(&zone, page).await?
+                || self.past(&zone, stored).await? != Past::Same
             {
                 return Ok(false);
+            }
+            let landmark = match now == stored {
+                true => None,
+                false => self.landmark(&zone, now).await?,
+            };
+            if !self.apply(&zone, page).await? {
+                return Ok(false);
+            }
+            if let Some(landmark) = landmark {
+                self.state.landmarks.insert(zone.clone(), landmark);
             }
             self.is_dirty |= now - stored > REVISIONS_BEHIND_MAX;
             self.state.revisions.insert(zone, now);
@@ -306,8 +317,18 @@ impl Folder {
             true => self.check_past(&listing, &revisions, &mut lost).await?,
             false => Vec::new(),
         };
+        let mut landmarks = BTreeMap::new();
+        for (zone, &now) in &revisions {
+            if proposal.is_empty() && now != CLOSED {
+                let old = self.state.landmarks.get(zone).copied();
+                let old = old.filter(|_| !lost.contains(zone));
+                let landmark = self.landmark(zone, now).await?.or(old);
+                landmarks.extend(landmark.map(|it| (zone.clone(), it)));
+            }
+        }
         self.make_durable().await;
         let state = &mut self.state;
+        state.landmarks = landmarks;
         for entry in state.tree.values_mut().filter(|it| it.remote != HIDDEN) {
             entry.remote = None;
         }
@@ -335,7 +356,7 @@ impl Folder {
         let mut lost = Vec::new();
         for (zone, &stored) in &self.state.revisions {
             let now = revisions.get(zone).copied().unwrap_or(CLOSED);
-            if now == CLOSED || stored == CLOSED || now == stored {
+            if now == CLOSED || stored == CLOSED {
                 continue;
             }
             let then = At::revision(Revision(stored));
@@ -344,7 +365,10 @@ impl Folder {
                 Err(error) => error.fact("first_lost").is_some(),
                 Ok(_) => false,
             };
-            if is_lost || is_other_history(stored, now) {
+            if is_lost
+                || is_other_history(stored, now)
+                || self.past(zone, stored).await? == Past::Lost
+            {
                 lost.push(zone.clone());
             }
         }

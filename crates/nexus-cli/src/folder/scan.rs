@@ -1,7 +1,7 @@
 //! Finds what the folder has. Threads share the directories of each depth, and read only the files
 //! whose stamps have changed.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirEntry, File};
 use std::io::{self, ErrorKind, Read};
 use std::num::NonZero;
@@ -314,8 +314,24 @@ impl Directory {
         self.is_ignored
             || matches
                 .find(|it| !it.is_none())
-                .is_some_and(|it| it.is_ignore())
+                .map_or_else(|| !is_directory && is_scratch(place), |it| it.is_ignore())
     }
+}
+
+/// Returns whether a file is one that an editor or a file manager keeps for itself.
+fn is_scratch(place: &Path) -> bool {
+    let name = place
+        .file_name()
+        .and_then(OsStr::to_str)
+        .unwrap_or_default();
+    let is_swap = matches!(name.as_bytes(), [.., b'.', b's', b'w', b'a'..=b'p']);
+    (is_swap && name.starts_with('.'))
+        || name == ".DS_Store"
+        || name.starts_with(".#")
+        || name.starts_with("~$")
+        || (name.starts_with(".~lock.") && name.ends_with('#'))
+        // Vim tests a directory with an empty file of this name.
+        || (name == "4913" && fs::symlink_metadata(place).is_ok_and(|it| it.len() == 0))
 }
 
 /// Reads a directory's patterns. If that fails, nothing in it is sent, because it could be a secret.

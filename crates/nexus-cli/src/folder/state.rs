@@ -13,7 +13,9 @@ use super::tree::{Entry, Item, Reason, Stamp, Tree, ancestors};
 use crate::archive::check_path;
 
 const NAME: &[u8] = b"nexus folder ";
-const FIRST_LINE: &[u8] = b"nexus folder 1\n";
+const FIRST_LINE: &[u8] = b"nexus folder 2\n";
+/// Format 1 has no landmarks.
+const FIRST_LINE_1: &[u8] = b"nexus folder 1\n";
 /// Stands for a remote item that equals the base.
 const AS_BASE: u8 = 5;
 /// The reasons that a remote item can have. Their tags follow [`AS_BASE`].
@@ -30,6 +32,14 @@ pub(super) const CLOSED: u64 = u64::MAX;
 /// The revision of each zone, by the path of its mount point. The top's zone has the empty path.
 pub(crate) type Revisions = BTreeMap<String, u64>;
 
+/// A commit by which a zone's history is recognised.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Landmark {
+    pub(crate) revision: u64,
+    /// In nanoseconds, by the node's clock.
+    pub(crate) time: i64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct State {
     /// The URL at the time of the clone. It is only shown, and never gets a key.
@@ -45,6 +55,8 @@ pub(crate) struct State {
     /// When the whole directory was last listed, in nanoseconds.
     pub(crate) listed: i64,
     pub(crate) revisions: Revisions,
+    /// For each zone, the last commit in the directory up to the stored revision.
+    pub(crate) landmarks: BTreeMap<String, Landmark>,
     pub(crate) tree: Tree,
 }
 
@@ -72,6 +84,12 @@ impl State {
             out.bytes(path.as_bytes());
             out.number(*revision);
         }
+        out.number(self.landmarks.len() as u64);
+        for (path, landmark) in &self.landmarks {
+            out.bytes(path.as_bytes());
+            out.number(landmark.revision);
+            out.number(landmark.time.cast_unsigned());
+        }
         let mut last = "";
         for (path, entry) in &self.tree {
             if entry.base.is_some() || entry.remote.is_some() {
@@ -93,13 +111,15 @@ impl State {
             .split_last_chunk::<32>()
             .filter(|(body, hash)| blake3::hash(body).as_bytes() == *hash)
             .map(|(body, _)| body);
-        if intact.is_some_and(|it| it.starts_with(NAME) && !it.starts_with(FIRST_LINE)) {
+        let current = intact.and_then(|it| it.strip_prefix(FIRST_LINE));
+        let body = current.or_else(|| intact?.strip_prefix(FIRST_LINE_1));
+        if body.is_none() && intact.is_some_and(|it| it.starts_with(NAME)) {
             return Err(Error::unsupported(
                 "a later version of Nexus has synchronised this folder; use that version",
             ));
         }
-        let body = intact.and_then(|it| it.strip_prefix(FIRST_LINE));
-        body.and_then(|it| Reader(it).state()).ok_or_else(|| {
+        let state = body.and_then(|it| Reader(it).state(current.is_some()));
+        state.ok_or_else(|| {
             Error::corrupt(
                 "the folder's state is damaged; run `nexus folder clone` into the same folder, \
                  which deletes nothing",
@@ -251,7 +271,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn state(mut self) -> Option<State> {
+    fn state(mut self, has_landmarks: bool) -> Option<State> {
         let (url, directory) = (self.text()?, self.text()?);
         let (zone, proposal) = (self.text()?, self.text()?);
         let created = self.number()?.cast_signed();
@@ -259,6 +279,13 @@ impl<'a> Reader<'a> {
         let mut revisions = Revisions::new();
         for _ in 0..self.number()? {
             revisions.insert(self.text()?, self.number()?);
+        }
+        let mut landmarks = BTreeMap::new();
+        let count = if has_landmarks { self.number()? } else { 0 };
+        for _ in 0..count {
+            let (path, revision) = (self.text()?, self.number()?);
+            let time = self.number()?.cast_signed();
+            landmarks.insert(path, Landmark { revision, time });
         }
         let (mut entries, mut last) = (Vec::new(), Vec::<u8>::new());
         while !self.0.is_empty() {
@@ -276,6 +303,7 @@ impl<'a> Reader<'a> {
             proposal,
             listed,
             revisions,
+            landmarks,
             tree: Tree::from_iter(entries),
         })
     }

@@ -76,6 +76,11 @@ pub(super) async fn run(
     if summary.lines.is_empty() && !is_named && !place.exists() {
         drop_run(app, &runs, &name, false).await?;
     }
+    // The usual sentence recommends flags that this mode refuses.
+    if !app.out.is_json() && std::mem::take(&mut summary.network_is_open) {
+        let open = "the network was open, and what was sent cannot be undone";
+        summary.notices.push(open.to_owned());
+    }
     match flags.quiet {
         true => Ok(()),
         false => show::ended(app, &summary, Some(started.elapsed()), show::Advice::Given),
@@ -163,6 +168,8 @@ async fn work(
         session: Some(session.clone()),
         ..Options::default()
     };
+    let is_in_use = is_in_use(place);
+    folder.restore_state()?;
     let report = folder.pass(&options).await;
     drop(folder);
     report.problems().iter().for_each(|problem| warn(problem));
@@ -175,6 +182,13 @@ async fn work(
         let incomplete = "some of the command's changes were not pushed";
         return Err(report.error.unwrap_or_else(|| Error::conflict(incomplete)));
     }
+    if is_in_use {
+        warn(&format!(
+            "{shown} stays, because a process still runs in it; send its later changes with `nexus --session {} folder sync {shown}`",
+            shell_word(&session)
+        ));
+        return Ok(());
+    }
     let left = report.left_out();
     if left.is_empty() {
         return remove(place);
@@ -185,6 +199,17 @@ async fn work(
         "{shown} stays, because these ignored or skipped paths were not pushed: {named}{more}"
     ));
     Ok(())
+}
+
+/// Returns whether a process has its working directory in a folder. That needs Linux's `/proc`.
+fn is_in_use(place: &Path) -> bool {
+    let Ok(place) = place.canonicalize() else {
+        return false;
+    };
+    let mut processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    processes.any(|process| {
+        std::fs::read_link(process.path().join("cwd")).is_ok_and(|it| it.starts_with(&place))
+    })
 }
 
 /// Runs a command until it exits. Requests to end this process go to the command instead.
