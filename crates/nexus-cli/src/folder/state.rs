@@ -13,9 +13,7 @@ use super::tree::{Entry, Item, Reason, Stamp, Tree, ancestors};
 use crate::archive::check_path;
 
 const NAME: &[u8] = b"nexus folder ";
-const FIRST_LINE: &[u8] = b"nexus folder 2\n";
-/// Format 1 has no landmarks.
-const FIRST_LINE_1: &[u8] = b"nexus folder 1\n";
+const FIRST_LINE: &[u8] = b"nexus folder 1\n";
 /// Stands for a remote item that equals the base.
 const AS_BASE: u8 = 5;
 /// The reasons that a remote item can have. Their tags follow [`AS_BASE`].
@@ -111,15 +109,13 @@ impl State {
             .split_last_chunk::<32>()
             .filter(|(body, hash)| blake3::hash(body).as_bytes() == *hash)
             .map(|(body, _)| body);
-        let current = intact.and_then(|it| it.strip_prefix(FIRST_LINE));
-        let body = current.or_else(|| intact?.strip_prefix(FIRST_LINE_1));
+        let body = intact.and_then(|it| it.strip_prefix(FIRST_LINE));
         if body.is_none() && intact.is_some_and(|it| it.starts_with(NAME)) {
             return Err(Error::unsupported(
                 "a later version of Nexus has synchronised this folder; use that version",
             ));
         }
-        let state = body.and_then(|it| Reader(it).state(current.is_some()));
-        state.ok_or_else(|| {
+        body.and_then(|it| Reader(it).state()).ok_or_else(|| {
             Error::corrupt(
                 "the folder's state is damaged; run `nexus folder clone` into the same folder, \
                  which deletes nothing",
@@ -271,7 +267,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn state(mut self, has_landmarks: bool) -> Option<State> {
+    fn state(mut self) -> Option<State> {
         let (url, directory) = (self.text()?, self.text()?);
         let (zone, proposal) = (self.text()?, self.text()?);
         let created = self.number()?.cast_signed();
@@ -281,8 +277,7 @@ impl<'a> Reader<'a> {
             revisions.insert(self.text()?, self.number()?);
         }
         let mut landmarks = BTreeMap::new();
-        let count = if has_landmarks { self.number()? } else { 0 };
-        for _ in 0..count {
+        for _ in 0..self.number()? {
             let (path, revision) = (self.text()?, self.number()?);
             let time = self.number()?.cast_signed();
             landmarks.insert(path, Landmark { revision, time });

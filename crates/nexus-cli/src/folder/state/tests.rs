@@ -9,7 +9,7 @@ use super::*;
 fn sample() -> Vec<u8> {
     let parts: [&[u8]; 8] = [
         b"nexus folder 1\n\x08http://n\x02/p\x04root\x00",
-        b"\x07\x08\x09\x01\x00\xac\x02",
+        b"\x07\x08\x09\x01\x00\xac\x02\x01\x00\x2a\x06",
         b"\x00\x01d\x01\x05\x00\x02\x00",
         b"\x01\x02/f\x03\x01",
         &[0xab; 32],
@@ -27,7 +27,7 @@ fn sealed(mut body: Vec<u8>) -> Vec<u8> {
 }
 
 #[test]
-fn a_state_of_format_1_is_read() {
+fn a_state_of_format_1_is_read_and_written() {
     let state = State::decode(&sealed(sample())).unwrap();
     assert_eq!(state.directory, "/p");
     assert_eq!(state.identity, ("root".to_owned(), 7));
@@ -41,20 +41,9 @@ fn a_state_of_format_1_is_read() {
     let stamp = entry.stamp.unwrap();
     assert_eq!((stamp.size, stamp.inode, stamp.changed), (3, 10, 12));
     assert_eq!(state.tree["e"].remote, Some(Item::Skipped(Reason::Hidden)));
-    assert!(state.landmarks.is_empty());
-}
-
-#[test]
-fn a_state_of_format_2_is_read_and_written() {
-    let old = sample();
-    let (head, tree) = old[FIRST_LINE_1.len()..].split_at(25);
-    let parts: [&[u8]; 4] = [b"nexus folder 2\n", head, b"\x01\x00\x2a\x06", tree];
-    let bytes = sealed(parts.concat());
-    let state = State::decode(&bytes).unwrap();
     let landmark = state.landmarks[""];
     assert_eq!((landmark.revision, landmark.time), (42, 6));
-    assert_eq!(state.tree.len(), 3);
-    assert_eq!(state.encode(), bytes);
+    assert_eq!(state.encode(), sealed(sample()));
 }
 
 #[test]
@@ -67,6 +56,6 @@ fn a_damaged_state_and_a_later_format_are_refused() {
     let mut outside = sample();
     outside.extend_from_slice(b"\x00\x04../x\x01\x05\x00\x00\x00");
     assert_eq!(kind(&sealed(outside)), Kind::Corrupt);
-    let later = sealed(b"nexus folder 3\n".to_vec());
+    let later = sealed(b"nexus folder 2\n".to_vec());
     assert_eq!(kind(&later), Kind::Unsupported);
 }
