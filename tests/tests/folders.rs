@@ -4,6 +4,7 @@
 mod bad_input;
 mod converging;
 mod everyday;
+mod moved;
 mod running;
 mod traps;
 

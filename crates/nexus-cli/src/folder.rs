@@ -18,6 +18,7 @@ use crate::transfer::Progress;
 mod disk;
 mod download;
 mod merge;
+mod moved;
 mod names;
 mod observe;
 mod plan;
@@ -56,6 +57,8 @@ pub(crate) struct Options {
     /// Whether to list the whole directory, instead of asking for its changes.
     pub(crate) full: bool,
     pub(crate) allows_mass_deletion: bool,
+    /// Whether local changes bring back a directory that the node has removed.
+    pub(crate) recreates_directories: bool,
     /// Whether missing files are downloaded again, instead of counting as deleted.
     pub(crate) is_clone: bool,
     /// The session of the push. By default, each pass has a new one.
@@ -165,6 +168,17 @@ impl Folder {
     async fn rounds(&mut self, options: &Options) -> Result<()> {
         for round in 0..ROUNDS_MAX {
             let mut plan = self.compare(options).await?;
+            if self.follow_renames() {
+                self.save()?;
+                plan = match self.disk.is_dry_run() {
+                    true => self.plan(),
+                    false => self.compare(options).await?,
+                };
+            }
+            if round == 0 && !options.recreates_directories {
+                // A local rename must not bring back such a directory either.
+                moved::hold_back(&self.state.tree, &mut plan);
+            }
             if round == 0 && options.direction != Direction::Pull {
                 let moves = plan::directory_moves(&self.state.tree, &plan.steps);
                 if !moves.is_empty() {
@@ -203,9 +217,11 @@ impl Folder {
         let (started, progress) = (Instant::now(), Progress::spinner(self.shows_progress));
         progress.say("comparing");
         self.disk.check_root()?;
+        let directories = self.directory_inodes();
         Box::pin(self.observe()).await?;
         let scanned = scan::scan(&self.disk, &mut self.state.tree)?;
         self.disk.check_root()?;
+        self.warn_of_replaced(&directories);
         self.is_dirty |= scanned.has_new_stamps;
         self.report.ignored = scanned.ignored;
         if options.is_clone {
@@ -224,7 +240,10 @@ impl Folder {
     }
 
     /// Records what a plan has found, and returns its steps for the direction of the pass.
-    fn adopt(&mut self, plan: Plan, options: &Options) -> Result<Vec<Step>> {
+    fn adopt(&mut self, mut plan: Plan, options: &Options) -> Result<Vec<Step>> {
+        if !options.recreates_directories {
+            moved::hold_back(&self.state.tree, &mut plan);
+        }
         let tree = &mut self.state.tree;
         for path in &plan.agreed {
             if let Some(entry) = tree.get_mut(path) {

@@ -15,7 +15,7 @@ use nexus_tests::{Polling, Random, widened};
 
 use super::*;
 
-const SYNC: &str = "sync --allow-mass-deletion";
+const SYNC: &str = "sync --allow-mass-deletion --recreate-directories";
 
 #[test]
 fn two_folders_and_a_node_converge() {

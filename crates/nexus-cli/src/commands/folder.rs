@@ -52,7 +52,7 @@ enum Action {
         #[command(flatten)]
         pass: Pass,
         /// Keep synchronising until you stop the command
-        #[arg(long, conflicts_with_all = ["dry_run", "allow_mass_deletion"])]
+        #[arg(long, conflicts_with_all = ["dry_run", "allow_mass_deletion", "recreate_directories"])]
         watch: bool,
     },
 }
@@ -77,6 +77,9 @@ struct Pass {
     /// Go on even if that deletes most files, or very many
     #[arg(long)]
     allow_mass_deletion: bool,
+    /// Send changes in directories that the node has removed; they come back without their roles
+    #[arg(long)]
+    recreate_directories: bool,
 }
 
 impl FolderCommand {
@@ -92,6 +95,7 @@ impl FolderCommand {
                     place,
                     dry_run: true,
                     allow_mass_deletion: false,
+                    recreate_directories: false,
                 };
                 (pass, Direction::Both, false)
             }
@@ -104,6 +108,7 @@ impl FolderCommand {
             direction,
             full: pass.place.full,
             allows_mass_deletion: pass.allow_mass_deletion,
+            recreates_directories: pass.recreate_directories,
             is_clone: false,
             session: app.session().map(str::to_owned),
         };

@@ -201,7 +201,9 @@ impl Plan {
             Verdict::Survives(side) => {
                 let why = match side {
                     Side::Folder => "you deleted it, and it changed on the node; the change stays",
-                    Side::Node => "you changed it, and it was deleted on the node; yours stays",
+                    Side::Node => {
+                        "you changed it, and the node no longer has it there; yours stays"
+                    }
                 };
                 self.conflicts.insert(path.to_owned(), why);
                 self.copy(path, entry, side);

@@ -1,0 +1,48 @@
+//! Local changes to what the node has renamed or removed.
+
+use super::*;
+
+#[test]
+fn changes_follow_a_renamed_directory_and_stay_restricted() {
+    let home = Home::new();
+    let node = home.start();
+    let (cli, http) = (node.cli(), node.http());
+    put(&node, &[("d/c", "c\n"), ("d/e", "e\n"), ("f", "f\n")]);
+    let eve = node.cli_with(&nexus(&cli, "keys create eve --rights read-write"));
+    nexus(&cli, "restrict /p/d");
+    let local = Local::of(&cli);
+    nexus(&cli, "mkdir /p/x");
+    for (from, to) in [("/p/d", "/p/x/d2"), ("/p/f", "/p/g")] {
+        let body = json!({"from": from, "to": to});
+        http.post("/api/v2/rename", &body).ok();
+    }
+    local.sh("echo secret >> d/c; echo secret > d/new; echo more >> f");
+    local.ok(&cli, "status");
+    local.ok(&cli, "sync");
+    let files = on_node(&http);
+    assert_eq!(files, local.files());
+    assert!(!files.contains_key("d/") && !files.contains_key("f"));
+    let contents = ["x/d2/c", "x/d2/new", "g"].map(|path| files[path].as_str());
+    assert_eq!(contents, ["c\nsecret\n", "secret\n", "f\nmore\n"]);
+    let seen = Local::of(&eve).files();
+    assert!(seen.values().all(|text| !text.contains("secret")));
+}
+
+#[test]
+fn a_removed_directory_is_created_again_only_on_request() {
+    let home = Home::new();
+    let node = home.start();
+    let (cli, http) = (node.cli(), node.http());
+    put(&node, &[("d/c", "c\n"), ("kept", "k\n")]);
+    nexus(&cli, "restrict /p/d");
+    let local = Local::of(&cli);
+    nexus(&cli, "rm -r /p/d");
+    local.sh("echo secret >> d/c; echo secret > d/new; echo more >> kept");
+    for words in ["sync", "push", "sync --full"] {
+        assert_eq!(local.ends(&cli, words, 4).paths("conflicts"), ["d"]);
+        assert_eq!(Vec::from_iter(on_node(&http).into_values()), ["k\nmore\n"]);
+    }
+    local.ends(&cli, "sync --recreate-directories", 4);
+    assert_eq!(on_node(&http)["d/new"], "secret\n");
+    assert_eq!(on_node(&http), local.files());
+}
