@@ -46,3 +46,16 @@ fn a_removed_directory_is_created_again_only_on_request() {
     assert_eq!(on_node(&http)["d/new"], "secret\n");
     assert_eq!(on_node(&http), local.files());
 }
+
+/// A push sends these two steps to remove a directory.
+#[test]
+fn the_removal_of_a_directory_spares_a_file_in_its_place() {
+    let home = Home::new();
+    let node = home.start();
+    let http = node.http();
+    put(&node, &[("d", "theirs")]);
+    let guard = json!({"op": "mkdir", "path": "/p/d", "exist_ok": true});
+    let body = json!({"steps": [guard, {"op": "remove", "path": "/p/d"}]});
+    assert!(http.post("/api/v2/batch", &body).status >= 400);
+    assert_eq!(on_node(&http)["d"], "theirs");
+}

@@ -45,7 +45,9 @@ impl Folder {
         let jobs: Vec<Job> = steps.into_iter().map(|step| self.job(step)).collect();
         let progress = Progress::bar(self.shows_progress, jobs.iter().map(|it| it.size).sum());
         let size = |job: &Job| if job.is_alone() { u64::MAX } else { job.size };
-        let mut batches = batches(jobs, BATCH_MAX, size).into_iter().peekable();
+        let steps_each = 1 + usize::from(jobs.iter().any(Job::removes_directory));
+        let limits = (BATCH_MAX.0 / steps_each, BATCH_MAX.1);
+        let mut batches = batches(jobs, limits, size).into_iter().peekable();
         let only_writes = |batch: &Vec<Job>| batch.iter().all(Job::is_write);
         let writer = self.writer();
         while let Some(first) = batches.next() {
@@ -203,7 +205,7 @@ async fn send(client: &Client, jobs: Vec<Job>, progress: &Progress) -> Vec<(Job,
     if steps.is_empty() {
         return done;
     }
-    match client.batch(steps.clone(), Durability::Sync).await {
+    match commit(client, &ready, steps.clone()).await {
         Ok(changes) => done.extend(ready.into_iter().zip(changes.into_iter().map(Ok))),
         Err(error) if is_fatal(&error) || steps.len() == 1 => {
             done.extend(ready.into_iter().zip([Err(error)]));
@@ -211,6 +213,30 @@ async fn send(client: &Client, jobs: Vec<Job>, progress: &Progress) -> Vec<(Job,
         Err(_) => done.extend(send_each(client, ready, steps).await),
     }
     done
+}
+
+/// Commits the steps of jobs, and returns one answer for each.
+async fn commit(client: &Client, jobs: &[Job], steps: Vec<BatchStep>) -> Result<Vec<Changed>> {
+    let (mut all, mut is_own) = (Vec::new(), Vec::new());
+    for (job, step) in jobs.iter().zip(steps) {
+        if job.removes_directory() {
+            // A directory has no etag. This step fails if a file has taken its place.
+            all.push(BatchStep::Mkdir {
+                path: job.target.clone(),
+                options: MkdirOptions {
+                    exist_ok: true,
+                    ..MkdirOptions::default()
+                },
+            });
+            is_own.push(false);
+        }
+        all.push(step);
+        is_own.push(true);
+    }
+    let mut changes = client.batch(all, Durability::Sync).await?;
+    let mut is_own = is_own.into_iter();
+    changes.retain(|_| is_own.next().unwrap_or(true));
+    Ok(changes)
 }
 
 async fn send_each(
@@ -226,7 +252,7 @@ async fn send_each(
         {
             continue;
         }
-        let answer = client.batch(vec![step], Durability::Sync).await;
+        let answer = commit(client, std::slice::from_ref(&job), vec![step]).await;
         let is_last = answer.as_ref().is_err_and(is_fatal);
         match answer {
             Ok(changes) => done.extend(std::iter::once(job).zip(changes.into_iter().map(Ok))),
@@ -245,6 +271,10 @@ async fn send_each(
 impl Job {
     fn is_write(&self) -> bool {
         matches!(self.step.action, Action::Write(_))
+    }
+
+    fn removes_directory(&self) -> bool {
+        self.step.action.removes() && self.remote == Some(Item::Directory)
     }
 
     /// Returns whether the step cannot be part of a batch.
