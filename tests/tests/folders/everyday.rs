@@ -70,9 +70,10 @@ fn requests(http: &Http) -> u64 {
         .sum()
 }
 
-/// A clone does not need a request for each file. An idle pass asks one question and writes no state.
+/// A clone does not need a request for each file. An idle pass asks for changes, checks in two
+/// requests that the history is the same, and writes no state.
 #[test]
-fn an_idle_pass_makes_one_request() {
+fn an_idle_pass_makes_three_requests() {
     let home = Home::new();
     let node = home.start();
     let (cli, http) = (node.cli(), node.http());
@@ -91,7 +92,7 @@ fn an_idle_pass_makes_one_request() {
     http.write("/elsewhere", "x").ok();
     let (asked, stored) = (requests(&http), inode());
     local.ok(&cli, "sync");
-    assert_eq!((requests(&http), inode()), (asked + 1, stored));
+    assert_eq!((requests(&http), inode()), (asked + 3, stored));
 }
 
 #[test]
