@@ -11,6 +11,7 @@ mod drive;
 mod flushes;
 mod kills;
 mod large_directory;
+mod new_directories;
 mod proposed_commits;
 mod proposed_repacks;
 mod proposing;

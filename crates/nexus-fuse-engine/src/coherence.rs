@@ -92,6 +92,9 @@ enum Stale {
     PendingLookups(INodeNo),
     /// A directory entry, or the cached absence of one.
     Name(INodeNo, String),
+    /// The name of a new directory, the last field, if the kernel knows it as that of another inode.
+    /// A program may have entered the directory already, and invalidating its name would break `getcwd`.
+    Occupied(INodeNo, String, Ino),
     /// The place of a directory, which now has this path.
     Place(INodeNo, String),
     Attributes(INodeNo),
@@ -342,6 +345,7 @@ impl Invalidator {
         };
         let (Stale::PendingLookups(ino)
         | Stale::Name(ino, _)
+        | Stale::Occupied(ino, ..)
         | Stale::Place(ino, _)
         | Stale::Attributes(ino)
         | Stale::Content(ino)
@@ -356,7 +360,12 @@ impl Invalidator {
         };
         let told = match stale {
             Stale::PendingLookups(_) => notifier.inval_entry(ino, OsStr::new(ANY_NAME)),
-            Stale::Name(_, name) => {
+            Stale::Occupied(_, name, new)
+                if !self.place.is_other(Ino(ino.0), name, (self.renumber)(*new)) =>
+            {
+                return;
+            }
+            Stale::Name(_, name) | Stale::Occupied(_, name, _) => {
                 let began = Instant::now();
                 let told = notifier.inval_entry(ino, OsStr::new(name));
                 told.map(|()| self.place.invalidated(Ino(ino.0), name, began))
@@ -423,6 +432,16 @@ fn stale(record: &Record, change: &Change) -> Vec<Stale> {
     // An undo logs a file that it brings back as a write of a later version.
     if change.keeps_names() && record.operation.is_none() {
         stale.insert(0, Stale::PendingLookups(INodeNo(change.parent.0)));
+        return stale;
+    }
+    if matches!(change.kind, ChangeKind::DirCreate | ChangeKind::DirCopy) {
+        let parent = INodeNo(change.parent.0);
+        let name = change.path.rsplit('/').next().unwrap_or_default();
+        stale.extend([
+            Stale::PendingLookups(parent),
+            Stale::Occupied(parent, name.to_owned(), change.ino),
+            Stale::Attributes(parent),
+        ]);
         return stale;
     }
     let new = (Some(change.parent), Some(&change.path));

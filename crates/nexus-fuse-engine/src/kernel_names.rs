@@ -119,6 +119,11 @@ impl KernelNames {
         valid_for
     }
 
+    /// Returns the inode to which the kernel's entry leads, if it may have cached one.
+    pub(crate) fn inode(&self, key: &Key) -> Option<Ino> {
+        self.0.lock().inodes.get(key).copied()
+    }
+
     /// Notes that the kernel has dropped the entry that it had at the time `began`.
     pub(crate) fn invalidated(&self, key: &Key, began: Instant) {
         self.0.lock().retire(key, began);

@@ -127,6 +127,17 @@ impl Place {
         }
     }
 
+    /// Returns whether the kernel may have an entry of this name that leads elsewhere than to `ino`.
+    pub(crate) fn is_other(&self, directory: Ino, name: &str, ino: Option<Ino>) -> bool {
+        self.table.upgrade().is_some_and(|table| {
+            let known = table
+                .places
+                .kernel_names
+                .inode(&(directory, Arc::from(name)));
+            known.is_some() && known != ino
+        })
+    }
+
     /// Notes that the kernel has dropped the entry that it had at the time `began`.
     pub(crate) fn invalidated(&self, directory: Ino, name: &str, began: Instant) {
         if let Some(table) = self.table.upgrade() {
