@@ -139,6 +139,35 @@ fn admin_rights_do_not_let_an_agent_delete_history() {
 }
 
 #[test]
+fn admin_rights_do_not_let_an_agent_become_somebody_else() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    let secret = ok(&admin, "keys create bot --agent --rights admin");
+    let agent = node.cli_with(&secret);
+    ok(&admin, "users add ann");
+    for line in [
+        "keys create ann --rights admin",
+        "keys create reviewer --agent --rights read-write",
+        "keys create reviewer --agent --rights propose",
+        "users add bob --email bot@example.org",
+        "users set ann --email bot@example.org",
+        "users set ann --subject bot",
+        "users scim-token",
+    ] {
+        refused(&agent, line, "an agent cannot");
+    }
+    let password = serde_json::json!({ "password": "correct horse battery" });
+    let http = node.http().with_key(&secret);
+    let answer = http
+        .request("PUT", "/api/v2/users/ann/password")
+        .json(&password)
+        .send();
+    assert_eq!(answer.status, 403, "{}", answer.text());
+    run(&agent, "delegate agent:helper write /; users disable ann");
+}
+
+#[test]
 fn an_agent_clears_only_its_own_tasks() {
     let home = Home::new();
     let node = home.start();

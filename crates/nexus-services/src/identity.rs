@@ -163,6 +163,19 @@ impl Keys {
         administer(&*self.store.parts.authorizer, who).await
     }
 
+    /// Checks that the caller may hand out a way to act under some name. An agent may not, because under
+    /// another name it could approve its own work. `action` completes "an agent cannot".
+    async fn permit_person(&self, who: &Context, action: &str) -> Result<()> {
+        self.permit(who).await?;
+        if who.principal.kind == PrincipalKind::Agent {
+            return Err(Error::denied(format!(
+                "an agent cannot {action}, because it could then act as somebody else; ask an \
+                 administrator, or give a sub-agent a key with `nexus delegate`"
+            )));
+        }
+        Ok(())
+    }
+
     async fn run_to_completion<T, F>(&self, change: impl FnOnce(Arc<KeyStore>) -> F) -> Result<T>
     where
         T: Send + 'static,
@@ -221,14 +234,14 @@ impl KeyService for Keys {
     }
 
     async fn create(&self, who: &Context, new: NewKey) -> Result<CreatedKey> {
-        self.permit(who).await?;
+        self.permit_person(who, "create a key").await?;
         let who = who.clone();
         self.run_to_completion(|store| async move { store.create(&who, new, false).await })
             .await
     }
 
     async fn create_proposing(&self, who: &Context, mut new: NewKey) -> Result<CreatedKey> {
-        self.permit(who).await?;
+        self.permit_person(who, "create a key").await?;
         new.rights = proposing::stored_rights(new.rights)?;
         let who = who.clone();
         self.run_to_completion(|store| async move { store.create(&who, new, true).await })

@@ -24,13 +24,13 @@ fn make_token(record: &mut Record) {
 
 #[compile_once]
 impl People {
-    /// Creates a SCIM token. Returns `PermissionDenied` unless the caller administers the zone.
+    /// Creates a SCIM token. Returns `PermissionDenied` unless a person who administers the zone calls it.
     pub async fn create_scim_token(
         &self,
         who: &Context,
         request: CreateScimToken,
     ) -> Result<CreatedKey> {
-        self.keys.permit(who).await?;
+        self.keys.permit_person(who, "create a SCIM token").await?;
         let new = NewKey {
             name: "SCIM token".into(),
             kind: PrincipalKind::Agent,

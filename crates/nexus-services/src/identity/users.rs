@@ -23,7 +23,8 @@ impl People {
     /// Creates an account. Returns `AlreadyExists` if an existing or deleted account has the same
     /// name or email address.
     pub async fn create_user(&self, who: &Context, ask: CreateUser) -> Result<User> {
-        self.keys.permit(who).await?;
+        self.permit_account(who, ask.email.is_some() || ask.subject.is_some())
+            .await?;
         let name = bare(&ask.name);
         rules::check_bearer(name, &self.parts().zone)?;
         let is_alike = |other: &str| other != name && other.eq_ignore_ascii_case(name);
@@ -63,7 +64,8 @@ impl People {
 
     /// Changes an account.
     pub async fn update_user(&self, who: &Context, ask: UpdateUser) -> Result<User> {
-        self.keys.permit(who).await?;
+        let sets_login = ask.email.is_some() || ask.subject.is_some() || ask.scim_name.is_some();
+        self.permit_account(who, sets_login).await?;
         let name = bare(&ask.name).to_owned();
         let handover = ask.scim_name.clone().map(|it| (it, self.new_profile()));
         let implied = self
@@ -117,7 +119,7 @@ impl People {
                 ));
             }
         } else {
-            self.keys.permit(who).await?;
+            self.permit_account(who, true).await?;
         }
         let password = Some(self.hash_password(ask.password).await?);
         let changed = self.change_user(who, name, move |found| match found? {
@@ -128,6 +130,18 @@ impl People {
             )),
         });
         Ok(describe(name, &*changed.await?))
+    }
+
+    /// Checks that the caller may change an account. Only a person decides who can sign in to it.
+    async fn permit_account(&self, who: &Context, sets_login: bool) -> Result<()> {
+        match sets_login {
+            true => {
+                self.keys
+                    .permit_person(who, "set how a user signs in")
+                    .await
+            }
+            false => self.keys.permit(who).await,
+        }
     }
 
     /// Stores an account, and revokes the keys, logins and in-flight requests that it no longer
