@@ -4,9 +4,9 @@
 use nexus_api::{
     AcquireLock, AddHook, AskSql, AutomationKind, ChangeGroup, CollectGarbage, Consistency,
     DeleteUser, DisableWorkflow, ErasePath, Forget, ImportSkills, Merge, NextTask, OffboardUser,
-    RemoveAgent, RemoveHook, RemoveWebhook, ReplicationLevel, ReviewMerge, RevokeKey,
-    RevokePublicLink, Right, RunRetention, SetPassword, SetQuota, StartJob, SuspendAgent,
-    UpdateFork, UpdateKey, UpdateUser, Verb, WriteRelations,
+    RemoveAgent, RemoveHook, RemoveWebhook, ReplicationLevel, Restrict, ReviewMerge, RevokeKey,
+    RevokePublicLink, Right, RunRetention, SetPassword, SetQuota, Share, StartJob, SuspendAgent,
+    Unshare, UpdateFork, UpdateKey, UpdateUser, Verb, WriteRelations,
 };
 use nexus_automation::approving_command;
 use nexus_dispatch::requests::{ExportArchive, Raw, Unrelate};
@@ -28,7 +28,8 @@ const FAILURES_NAMED_MAX: usize = 2;
 /// A change that is meant to hold at all sites of its zone.
 pub(crate) struct SharedChange {
     zone: ServedZone,
-    kind: RuleKind,
+    /// `None` for a change of roles, which travels with the files.
+    kind: Option<RuleKind>,
     /// The command that makes the change at another site.
     command: &'static str,
     /// The name of a new hook, which each site must approve.
@@ -129,6 +130,13 @@ fn rule_of(request: &AnyRequest) -> Option<(RuleKind, &'static str)> {
     })
 }
 
+/// Returns whether a request can take a role away. A grant can too, because it replaces the former role.
+fn changes_roles(request: &AnyRequest) -> bool {
+    request.get::<Share>().is_some()
+        || request.get::<Unshare>().is_some()
+        || request.get().is_some_and(|it: &Restrict| !it.lift)
+}
+
 fn removes_members(request: &AnyRequest) -> bool {
     request
         .get()
@@ -161,7 +169,12 @@ impl ServedZone {
             .get()
             .is_some_and(|it: &UpdateUser| it.disabled == Some(false))
             || request.get().is_some_and(|it: &SuspendAgent| it.lift);
-        rule_of(request).map(|(kind, command)| SharedChange {
+        let (kind, command) = match rule_of(request) {
+            Some((kind, command)) => (Some(kind), command),
+            None if changes_roles(request) => (None, "nexus share"),
+            None => return None,
+        };
+        Some(SharedChange {
             zone: self.clone(),
             kind,
             command,
@@ -239,7 +252,7 @@ impl ServedZone {
             return Vec::new();
         }
         let zone = &self.app.zone_id;
-        vec![
+        let mut places = vec![
             format!(
                 "if the zone {zone} was ever changed from eventual mode, its sites may keep their \
                  former copies as zones named {zone:.50}-kept-ID; see 'nexus zones list' at each \
@@ -249,7 +262,14 @@ impl ServedZone {
                 "a site of the zone {zone} that is on a database with a bucket keeps the contents from \
                  before the sharing for its recovery window, or until an erasure in its root zone"
             ),
-        ]
+        ];
+        if self.mode() != Consistency::Eventual {
+            places.push(format!(
+                "the other sites of the zone {zone} no longer serve the data, but it stays on their disks \
+                 until it is overwritten"
+            ));
+        }
+        places
     }
 
     /// Returns whether another zone of this site has replicas at other sites.
@@ -351,8 +371,8 @@ impl SharedChange {
     /// Call this before the change. A failure must not prevent it, and comes up again in the warnings.
     pub(crate) async fn prepare(&self) {
         let synchroniser = self.zone.services.mechanisms.synchroniser.as_deref();
-        if let Some(synchroniser) = synchroniser.filter(|_| self.kind == RuleKind::Revocation)
-            && let Err(error) = synchroniser.record_changes(self.kind).await
+        if let Some(synchroniser) = synchroniser.filter(|_| self.kind == Some(RuleKind::Revocation))
+            && let Err(error) = synchroniser.record_changes(RuleKind::Revocation).await
         {
             tracing::debug!(%error, "cannot record the credentials before a revocation");
         }
@@ -373,10 +393,13 @@ impl SharedChange {
 
     /// Returns the warnings for the response, which name the sites at which the change does not hold.
     pub(crate) async fn warnings(self) -> Vec<String> {
-        let gaps = self.zone.unconfirmed(self.kind, self.command).await;
+        let gaps = match self.kind {
+            Some(kind) => self.zone.unconfirmed(kind, self.command).await,
+            None => Gaps::default(),
+        };
         let mut warnings = gaps.pending;
         warnings.extend(gaps.failed.into_iter().take(FAILURES_NAMED_MAX));
-        if self.kind == RuleKind::Erasure {
+        if self.kind == Some(RuleKind::Erasure) {
             warnings.extend(self.zone.kept_at_sites());
         }
         let zone = &self.zone.app.zone_id;
@@ -394,6 +417,10 @@ impl SharedChange {
                  with '{}'",
                 in_zone(zone, self.command)
             ),
+            None if self.kind.is_none() => {
+                "apply the former roles until they receive this; 'nexus zones wait' waits for that"
+                    .to_owned()
+            }
             None => return warnings,
         };
         let Ok(site) = self.zone.site() else {

@@ -132,7 +132,38 @@ fn what_only_one_site_has_in_a_group_is_never_lost_or_kept_silently() {
     run(0, &format!("relations write {denying}"));
     let answer = said(&sites.cli(0), "zones consistency team strong");
     assert_has(&answer, &format!("were dropped: {harmless};"));
+    assert_has(&answer, "Only this site's history, snapshots, keys");
     assert!(matches!(status(), 403 | 404));
+}
+
+#[test]
+fn a_change_of_roles_says_that_other_sites_still_apply_the_former_ones() {
+    let sites = Sites::start(2);
+    sites.create("team", "eventual");
+    let run = |line: &str| said(&sites.cli(0), line);
+    run("--zone team mkdir /hr");
+    run("--zone team keys create ann --rights read-write");
+    assert!(!run("--zone team share /hr --with user:ann").contains("former roles"));
+    sites.join("team", 1, &[]);
+    sites.settle("team");
+    sites.cut(1);
+    for line in [
+        "restrict /team/hr",
+        "--zone team unshare /hr --with user:ann",
+        "--zone team share /hr --with user:ann --as denied",
+    ] {
+        assert_has(&run(line), "zone team (b) apply the former roles");
+    }
+}
+
+#[test]
+fn an_erasure_in_an_async_zone_names_the_other_sites_and_the_failover() {
+    let sites = Sites::start(2);
+    sites.share("team", "async");
+    ok(&sites.cli(0), "--zone team write /f secret");
+    let answer = said(&sites.cli(0), "--zone team erase --yes /f");
+    assert_has(&answer, "stays on their disks");
+    assert_has(&answer, "can bring the files back");
 }
 
 #[test]

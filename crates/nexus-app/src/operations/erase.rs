@@ -1,6 +1,6 @@
 //! The handler that erases a path from the zone, and from all data that services derived from it.
 
-use nexus_api::{ErasePath, EraseReport};
+use nexus_api::{Consistency, ErasePath, EraseReport};
 use nexus_federation::ErasePart;
 use nexus_federation::mechanisms::RuleKind;
 use nexus_fs::{Session, TreeErasure};
@@ -13,7 +13,7 @@ use crate::Services;
 /// The data that an erasure cannot remove. Every report lists it.
 const OUT_OF_REACH: [&str; 3] = [
     "earlier backups, archives and copies of the data folder, and any data that was sent \
-     to clients, hooks and models",
+     to clients, hooks and models, or to sites that have since left the zone",
     "file names, and who changed the files and when, remain in the history and the \
      operation log; webhook deliveries also keep sizes and hashes",
     "the operating system and the disk may keep the blocks of deleted files; encrypt the \
@@ -21,6 +21,8 @@ const OUT_OF_REACH: [&str; 3] = [
 ];
 const KEPT_FOR_SITES: &str = "each site of this eventual zone keeps the hashes and the custom metadata \
     of recent changes until all sites have caught up";
+const UNTIL_QUORUM: &str = "a failover of this async zone can bring the files back until a majority \
+    has the erasure; 'nexus zones wait' waits for that";
 
 pub(super) fn serve(table: &mut Table) {
     // The erasure must run to completion even if the caller disconnects.
@@ -68,6 +70,9 @@ async fn finish(call: Call, erasure: TreeErasure) -> Result<EraseReport> {
             report.unfinished.extend(gaps.failed);
         }
         report.out_of_reach.push(KEPT_FOR_SITES.to_owned());
+    }
+    if call.zone()?.mode() == Consistency::Async {
+        report.out_of_reach.push(UNTIL_QUORUM.to_owned());
     }
     report.out_of_reach.extend(call.zone()?.kept_at_sites());
     report.out_of_reach.dedup();

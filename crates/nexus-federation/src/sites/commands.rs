@@ -204,6 +204,12 @@ impl Site {
                 status
                     .problems
                     .extend(lost.map_err(Error::outcome_unknown)?);
+                status.notes.push(format!(
+                    "Only this site's history, snapshots, keys, users, links and shares with peers \
+                     continue. Each other site has saved its former copy, without its keys, as the \
+                     zone {:.50}-kept-ID.",
+                    request.zone
+                ));
             }
             Ok(status)
         })
