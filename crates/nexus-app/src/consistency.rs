@@ -265,7 +265,7 @@ impl ServedZone {
         ];
         if self.mode() != Consistency::Eventual {
             places.push(format!(
-                "the other sites of the zone {zone} no longer serve the data, but it stays on their disks \
+                "the other sites of the zone {zone} stop serving erased data, but it stays on their disks \
                  until it is overwritten"
             ));
         }
