@@ -110,6 +110,10 @@ pub struct Restrict {
 pub struct GetSharing {
     /// The path of the file or directory.
     pub path: String,
+    /// Also return `origin_restricted`. For a key that can only propose, the path is then one in its
+    /// proposal, and the other fields describe the proposal's private fork.
+    #[serde(default)]
+    pub origin: bool,
 }
 
 /// The access rules that apply to a file or directory.
@@ -130,9 +134,22 @@ pub struct Sharing {
     /// its own directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hard_links: Vec<HardLinkAccess>,
+    /// Whether the path is a directory in a proposal or in a run's fork whose original has a restriction
+    /// or a denial of its own, however it was renamed since. It is also `true` if the caller may not read
+    /// the original. Present only if `origin` was requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin_restricted: Option<bool>,
 }
 
 impl Sharing {
+    /// Returns whether the path has a restriction or a denial of its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_own_restriction(&self) -> bool {
+        let is_denial = |it: &Grant| it.role == Role::Denied && it.path == self.path;
+        self.restricted_at.as_ref() == Some(&self.path) || self.grants.iter().any(is_denial)
+    }
+
     /// Returns the subjects that can read under the rules `after`, but not under these.
     #[doc(hidden)]
     #[must_use]

@@ -259,3 +259,105 @@ fn a_copy_of_the_folder_and_a_run_open_nothing() {
         assert_hidden(&eve);
     }
 }
+
+/// Each renames `a/secret` or its parent, and the open directory next to it, and gives their new paths.
+const FIRST_RENAMES: [(&str, &str, &str); 3] = [
+    ("mv a/secret a/hr; mv a/open a/pub", "a/hr", "a/pub"),
+    ("mv a b", "b/secret", "b/open"),
+    (
+        "mv a/secret t; mv a/open u; mkdir c; mv t c/open; mv u c/secret",
+        "c/open",
+        "c/secret",
+    ),
+];
+
+/// Pushes a rename, and then empties both directories into new ones. Only the restricted one is held back.
+#[track_caller]
+fn rename_and_move_out(local: &Local, cli: &Cli, (rename, secret, open): (&str, &str, &str)) {
+    local.sh(rename);
+    local.ok(cli, "push");
+    local.sh(&format!("mkdir free; mv {open}/* free; rmdir {open}"));
+    assert_eq!(local.ok(cli, "push").report["warnings"], json!([]));
+    local.sh(&format!("mkdir out; mv {secret}/* out; rmdir {secret}"));
+    for words in ["status", "push"] {
+        assert_eq!(local.ends(cli, words, 4).paths("conflicts"), [secret]);
+    }
+}
+
+#[test]
+fn a_directory_that_a_proposal_has_renamed_is_still_restricted() {
+    for (rename, is_split) in FIRST_RENAMES.into_iter().zip([true, false, false]) {
+        let home = Home::new();
+        let node = home.start();
+        let (admin, http) = (node.cli(), node.http());
+        put(&node, &[("a/secret/f", MARKER), ("a/open/g", "1")]);
+        if is_split {
+            nexus(&admin, "zones split /p");
+        }
+        let eve = restrict(&node, &["a/secret"]);
+        let key = nexus(&admin, "keys create coder --agent --rights propose");
+        nexus(&admin, "share /p/a/secret --with agent:coder --as editor");
+        let agent = node.cli_with(&key);
+        let local = Local::of(&agent);
+        rename_and_move_out(&local, &agent, rename);
+        assert_hidden(&eve);
+
+        let held = local.ends(&agent, "push", 4);
+        let id = held.report["proposal"].as_str().unwrap();
+        nexus(&admin, &format!("proposals show {id}"));
+        nexus(&admin, &format!("proposals accept {id}"));
+        assert_eq!(on_node(&http)[&format!("{}/f", rename.1)], MARKER);
+        assert_eq!(on_node(&eve)["free/g"], "1");
+        assert_hidden(&eve);
+    }
+}
+
+#[test]
+fn a_directory_that_a_run_has_renamed_is_still_restricted() {
+    for rename in FIRST_RENAMES {
+        let home = Home::new();
+        let node = home.start();
+        let (cli, http) = (node.cli(), node.http());
+        put(&node, &[("a/secret/f", MARKER), ("a/open/g", "1")]);
+        let eve = restrict(&node, &["a/secret"]);
+        // The folder of a run stays if it has an ignored file.
+        let script = "echo notes > .gitignore; echo mine > notes";
+        let mut command = cli.command(["run", "--name", "one", "--on", "/p", "--in-folder"]);
+        command.env("PATH", "/usr/bin:/bin");
+        let output = command.args(["--", "sh", "-c", script]).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let local = Local {
+            root: cli.folder().join(".local/share/nexus/runs/.folders/one"),
+            ..Local::empty()
+        };
+        rename_and_move_out(&local, &cli, rename);
+        assert_hidden(&eve);
+
+        nexus(&cli, "run keep one");
+        assert_eq!(on_node(&http)[&format!("{}/f", rename.1)], MARKER);
+        assert_eq!(on_node(&eve)["free/g"], "1");
+        assert_hidden(&eve);
+    }
+}
+
+#[test]
+fn a_key_that_is_confined_to_a_fork_learns_nothing_of_its_origin() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, http) = (node.cli(), node.http());
+    put(&node, &[("denied/f", "1"), ("open/f", "2")]);
+    nexus(&admin, "keys create eve --rights read-write");
+    let create = "keys create ann --rights read-write";
+    let key = nexus(&admin, create);
+    nexus(&admin, "share /p/denied --with user:eve --as denied");
+    nexus(&node.cli_with(&key), "fork /p /p.run-one");
+    let confined = nexus(&admin, &format!("{create} --prefix /p.run-one"));
+    let answers = |key: &str| {
+        ["denied", "open"].map(|name| {
+            let url = format!("/api/v2/shares?path=/p.run-one/{name}&origin=true");
+            http.with_key(key).get(&url).ok().json()["origin_restricted"].clone()
+        })
+    };
+    assert_eq!(answers(&key), [true, false]);
+    assert_eq!(answers(&confined), [true, true]);
+}

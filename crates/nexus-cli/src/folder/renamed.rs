@@ -6,14 +6,14 @@
 use std::collections::{HashMap, HashSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use nexus_api::{GetSharing, Grant, Role, ask};
+use nexus_api::{GetSharing, ask};
 use nexus_client::{Kind, Result};
 use nexus_types::Etag;
 
 use super::plan::{Action, Plan, Rename, directory_renames, ends, next_renames};
 use super::state::zone_of;
 use super::tree::{
-    DIRECTORY, Item, Side, Tree, ancestors, is_in_lost, is_in_skipped, move_subtree, name, parent,
+    DIRECTORY, Item, Side, Tree, ancestors, is_in_lost, is_in_skipped, move_subtree, parent,
     upwards,
 };
 use super::{Direction, Folder, Options, is_fatal};
@@ -107,13 +107,6 @@ fn possible_renames(tree: &Tree, renamed: &HashSet<&str>) -> [Vec<String>; 2] {
         }
     }
     [gone, new].map(|paths| paths.into_iter().map(str::to_owned).collect())
-}
-
-/// Returns the directory that a run's fork of this name was made from.
-fn origin_of_fork(directory: &str) -> Option<&str> {
-    let (_, run) = name(directory).split_once(".run-")?;
-    let origin = directory.strip_suffix(run)?.strip_suffix(".run-")?;
-    Some(origin.trim_end_matches('/'))
 }
 
 /// Returns whether the node still has the directory, and room for it. Unless `recreates` is set, it must
@@ -225,31 +218,28 @@ impl Folder {
         Ok(found.into_iter().flatten().collect())
     }
 
-    /// Returns the path if it is restricted. The renames of a dry run, a proposal and a run's fork have not
-    /// reached the directories that have the roles, and what was created in them has none.
+    /// Returns the path, unless the node shows that neither it nor its original in a proposal or a run has
+    /// a restriction or a denial of its own.
     async fn if_restricted(&self, path: String) -> Result<Option<String>> {
-        let before = self.report.path_before_push(&path);
-        let is_direct = !self.disk.is_dry_run() && self.state.proposal.is_empty();
-        let own = self.on_node(if is_direct { &path } else { &before });
-        let mut is_restricted = self.is_restricted(own, is_direct).await?;
-        if !is_restricted && let Some(origin) = origin_of_fork(&self.state.directory) {
-            let original = format!("{origin}/{before}");
-            is_restricted = self.is_restricted(original, false).await?;
-        }
-        Ok(is_restricted.then_some(path))
-    }
-
-    /// Returns `true`, unless the node shows that a path has neither a restriction nor a denial of its own.
-    async fn is_restricted(&self, path: String, if_missing: bool) -> Result<bool> {
-        Ok(match self.client.call(ask!(GetSharing { path })).await {
-            Ok(sharing) => {
-                let is_denial = |it: &Grant| it.role == Role::Denied && it.path == sharing.path;
-                sharing.restricted_at.as_ref() == Some(&sharing.path)
-                    || sharing.grants.iter().any(is_denial)
+        let is_dry_run = self.disk.is_dry_run();
+        let on_node = match is_dry_run {
+            true => self.on_node(&self.report.path_before_push(&path)),
+            false => self.on_node(&path),
+        };
+        let request = ask!(GetSharing {
+            path: on_node,
+            origin: true
+        });
+        let is_restricted = match self.client.call(request).await {
+            // An earlier release does not answer for the original, and shows a run's fork as restricted.
+            Ok(it) => {
+                it.has_own_restriction()
+                    || it.origin_restricted.unwrap_or(it.restricted_at.is_some())
             }
             Err(error) if is_fatal(&error) => return Err(error),
-            Err(error) => if_missing || error.kind() != Kind::NotFound,
-        })
+            Err(error) => !is_dry_run || error.kind() != Kind::NotFound,
+        };
+        Ok(is_restricted.then_some(path))
     }
 
     /// Decides whether the renames that were not sent wait. If not, the plan moves their files.

@@ -116,7 +116,7 @@ impl Report {
         });
     }
 
-    /// Returns the path that a directory had before the renames that this pass has pushed.
+    /// Returns the path that a directory had before the renames that a dry run has only reported.
     pub(super) fn path_before_push(&self, path: &str) -> String {
         let mut path = path.to_owned();
         for change in self.pushed.iter().rev() {

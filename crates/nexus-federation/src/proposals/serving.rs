@@ -8,7 +8,8 @@ use nexus_api::crossing::Rewriter;
 use nexus_api::path::{is_within, parent};
 use nexus_api::proposal_paths::fork_path;
 use nexus_api::{
-    ListDirectory, ListMounts, MakeFork, Rights, SearchAnswer, StatPath, Undo, ask, run_forks,
+    GetSharing, ListDirectory, ListMounts, MakeFork, Rights, SearchAnswer, StatPath, Undo, ask,
+    run_forks,
 };
 use nexus_dispatch::requests::{Feed, FindMissingGlobBase, Raw, Watch};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller};
@@ -95,7 +96,8 @@ impl Site {
         let opens = is_by_inode(&request) || OPENS.contains(name);
         // A client has entered a subfork by the number of its mount point.
         let is_entered = ["list_conflicts", "revision"].contains(&name) && !caller.via.is_empty();
-        let shows = SHOWS.contains(name) || is_entered;
+        let asks_origin = request.get::<GetSharing>().is_some_and(|it| it.origin);
+        let shows = SHOWS.contains(name) || is_entered || asks_origin;
         // The other sites of a zone would not know that the key proposes.
         let top = match (opens || shows) && !self.state.is_shared() {
             true => self.use_proposal(who, id, opens).await?,

@@ -7,7 +7,7 @@ enumerations! {
 }
 
 messages! {
-    Sharing = Sharing { path, restricted_at, grants, revision, hard_links, }
+    Sharing = Sharing { path, restricted_at, grants, revision, hard_links, origin_restricted, }
     HardLinkAccess = HardLinkAccess { path, restricted, grants, }
     Grant = Grant { path, subject, role, until = until_ns, }
     Verdict = Verdict { allowed, reasons, }
@@ -25,7 +25,7 @@ requests! {
     Share = ShareRequest { path, with, role, until = until_ns, }
     Unshare = UnshareRequest { path, with, }
     Restrict = RestrictRequest { path, lift, }
-    GetSharing = WhoRequest { path, }
+    GetSharing = WhoRequest { path, origin, }
     ExplainAccess = WhyRequest { path, subject, role, groups, }
     ChangeGroup = ChangeGroupRequest { name, add, remove, }
     ListGroups = ListGroupsRequest { }

@@ -120,7 +120,12 @@ impl Shares {
     /// The same errors as reading the path.
     pub async fn who(&self, who: &Context, ask: GetSharing) -> Result<Sharing> {
         let place = self.places.find(who, Action::Read, &ask.path).await?;
+        let origin_restricted = match ask.origin {
+            true => Some(self.is_origin_restricted(who, &place).await?),
+            false => None,
+        };
         Ok(Sharing {
+            origin_restricted,
             hard_links: self.hard_links(who, &place).await?,
             ..self.users_of(&place.path, &place.inodes).await?
         })
@@ -375,6 +380,7 @@ impl Shares {
             grants,
             revision: index.engine().revision(),
             hard_links: Vec::new(),
+            origin_restricted: None,
         })
     }
 

@@ -11,9 +11,10 @@
 
 use nexus_api::run_forks::{SUBFORK, subfork_of};
 use nexus_api::{Grant, Role, Sharing, proposal_paths};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_relations::Access;
 use nexus_service_api::guest::PEER;
+use nexus_service_api::helpers::none_if;
 use nexus_service_api::{Action, Context, Place, Principal, Rights, RunForkPath, Target};
 
 use super::effective_access::{CLOSED, EffectiveAccess};
@@ -169,6 +170,26 @@ impl Shares {
             }];
         }
         Ok(sharing)
+    }
+
+    /// Returns [`Sharing::origin_restricted`] for a place that the caller may read.
+    pub(super) async fn is_origin_restricted(&self, who: &Context, place: &Place) -> Result<bool> {
+        let fork = self.run_forks_on(&place.inodes).await?;
+        let original = fork.and_then(|mut it| it.originals.pop());
+        let Some(original) = original.filter(|_| place.is_directory) else {
+            return Ok(false);
+        };
+        // A subfork's guest can read no path outside it, but was admitted by its roles on the originals.
+        if !is_in_subfork(&who.principal)
+            && let Some((path, _)) = self.places.way_to(original).await?
+        {
+            let found = self.places.find(who, Action::Read, &path).await;
+            let found = none_if(Kind::PermissionDenied, none_if(Kind::NotFound, found))?;
+            if found.flatten().is_none() {
+                return Ok(true);
+            }
+        }
+        self.restricts(&[original])
     }
 
     /// Refuses to give roles inside a run fork, where they would have no effect.

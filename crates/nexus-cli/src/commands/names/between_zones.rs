@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use nexus_api::{GetSharing, Grant, Role, Sharing, ask};
+use nexus_api::{GetSharing, Sharing, ask};
 use nexus_client::{
     At, Changed, Client, Durability, Error, FileKind, Kind, ListOptions, MkdirOptions, MoveOptions,
     Precondition, ReadOptions, RemoveOptions, Replace, Result, SetAttributes, SpecialFile, Stat,
@@ -167,10 +167,7 @@ async fn check_no_roles(client: &Client, entry: &Moved) -> Result<()> {
         Err(error) if error.kind() == Kind::PermissionDenied => return Ok(()),
         sharing => sharing?,
     };
-    let is_denial = |grant: &Grant| grant.role == Role::Denied && grant.path == sharing.path;
-    if sharing.restricted_at.as_ref() != Some(&sharing.path)
-        && !sharing.grants.iter().any(is_denial)
-    {
+    if !sharing.has_own_restriction() {
         return Ok(());
     }
     Err(Error::unsupported(

@@ -314,10 +314,7 @@ impl Router {
             )
             .await
             .ok()?;
-        let is_denial = |grant: &Grant| grant.role == Role::Denied && grant.path == sharing.path;
-        if sharing.restricted_at.as_ref() != Some(&sharing.path)
-            && !sharing.grants.iter().any(is_denial)
-        {
+        if !sharing.has_own_restriction() {
             return None;
         }
         warning(who, [Some(sharing), self.rules_for(who, to).await], to)

@@ -1,7 +1,7 @@
 //! Roles at a mount. Those of a subzone's top directory are kept on its mount point, where they also
 //! decide who sees it.
 
-use nexus_api::{ExplainAccess, GetSharing, Role, Sharing, Verdict};
+use nexus_api::{ExplainAccess, GetSharing, Role, Sharing, Verdict, proposal_paths};
 use nexus_dispatch::{AnyRequest, Caller, Request};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -111,6 +111,13 @@ impl Router {
 #[compile_once]
 async fn with_roles_above(point: &Point, mut inside: Sharing) -> Result<Sharing> {
     let mut above = point.site.state.shares.sharing_at(point.mount.ino).await?;
+    // A proposal from before the split has only inherited the mount point.
+    if inside.path == point.path
+        && proposal_paths::contains(&point.path)
+        && let Some(is_restricted) = &mut inside.origin_restricted
+    {
+        *is_restricted = above.has_own_restriction();
+    }
     let [admins, everyone] = [ADMINS, EVERYONE].map(|group| format!("group:{group}"));
     inside.grants.retain_mut(|grant| {
         let is_open = grant.subject == everyone
