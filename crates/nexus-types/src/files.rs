@@ -44,6 +44,9 @@ pub struct Ino(pub u64);
 impl Ino {
     /// The zone's root directory.
     pub const ROOT: Self = Self(1);
+    /// The number of low bits that an inode keeps in every fork. The bits above them are its *part*.
+    #[doc(hidden)]
+    pub const PART_SHIFT: u32 = 40;
 }
 
 impl fmt::Display for Ino {

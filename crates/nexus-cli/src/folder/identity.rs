@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
 use nexus_client::{At, Result, Stat};
+use nexus_types::Ino;
 
 use super::plan::{Action, Step};
 use super::state::{Parts, Revisions, State, zone_of};
@@ -14,7 +15,7 @@ use super::tree::{DIRECTORY, Listing, below, upwards};
 use super::{Folder, is_fatal};
 
 /// The bits of an inode number that every fork keeps. See `docs/internals/forks.md`.
-const LOW_BITS: u64 = (1 << 40) - 1;
+const LOW_BITS: u64 = (1 << Ino::PART_SHIFT) - 1;
 const IN_FLIGHT: usize = 32;
 
 pub(super) const fn part_of(ino: u64) -> u64 {

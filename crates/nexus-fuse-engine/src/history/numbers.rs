@@ -12,7 +12,7 @@
 use nexus_types::Ino;
 
 const PAST: u64 = 1 << 63;
-const INO_BITS: u32 = 40;
+const INO_BITS: u32 = Ino::PART_SHIFT;
 const INO_MAX: u64 = (1 << INO_BITS) - 1;
 /// The low bits of the first inode number in `/__sys__`. `.nexus` and `.nexus/at` use the numbers
 /// below it.

@@ -7,9 +7,10 @@
 //! bits are allocated only once in a zone, so numbers never collide.
 
 use bytes::Bytes;
+use nexus_types::Ino;
 
 /// The number of bits in an inode number below its part.
-pub const PART_SHIFT: u32 = 40;
+pub const PART_SHIFT: u32 = Ino::PART_SHIFT;
 /// The exclusive upper bound on parts, which keeps inode numbers positive as signed integers.
 pub const PARTS_END: u64 = 1 << 23;
 /// The number of parts that are cached in memory.
