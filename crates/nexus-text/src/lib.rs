@@ -7,6 +7,7 @@ mod diff;
 mod encoding;
 mod format;
 mod lines;
+mod lists;
 pub mod mail;
 pub mod parser;
 mod paths;
@@ -23,5 +24,6 @@ pub use lines::{
     LINE_STEPS_MAX, Merged, TEXT_BYTES_MAX, as_text, merge_bytes, merge_file, merge_lines,
     merge_with_markers, steps_to_compare, unused_marker_length,
 };
+pub use lists::short_list;
 pub use paths::{ExpandError, escape_path, expand_path, is_unexpanded, models_folder};
 pub use structure::breaks_structure;

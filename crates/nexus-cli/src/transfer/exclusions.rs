@@ -9,6 +9,7 @@ use std::process::Command;
 use clap::Args;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use nexus_client::{Error, Result};
+use nexus_text::short_list;
 
 use super::disk::cannot_read;
 use crate::format::printable;
@@ -166,16 +167,11 @@ impl Filter {
                 .file_name()
                 .is_some_and(|it| it.as_encoded_bytes().starts_with(b".env"))
         });
-        let names = Vec::from_iter(self.ignored.iter().take(NAMES_SHOWN).map(shown)).join(", ");
-        let more = self
-            .ignored
-            .len()
-            .checked_sub(NAMES_SHOWN + 1)
-            .map(|more| format!(" and {} more", more + 1));
+        let names = Vec::from_iter(self.ignored.iter().map(shown));
         if !names.is_empty() {
             warn(&format!(
-                "the copy includes what git ignores: {names}{}; --gitignore leaves that out",
-                more.unwrap_or_default()
+                "the copy includes what git ignores: {}; --gitignore leaves that out",
+                short_list(&names, NAMES_SHOWN)
             ));
         }
     }

@@ -9,6 +9,7 @@ use std::os::unix::net::UnixListener;
 use std::time::{Duration, Instant};
 
 use nexus_kernel::{Error, Result};
+use nexus_text::short_list;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
 
@@ -134,14 +135,10 @@ fn environment(
 fn announce(recorder: &Recorder<'_>, confinement: &Confinement) {
     let run = &*recorder.run;
     let opened = confinement.opened.iter().map(|path| run.shown(path));
-    let mut paths: Vec<String> = opened.chain(recorder.unprotected()).collect();
-    if paths.len() > PATHS_NAMED {
-        let more = paths.split_off(PATHS_NAMED).len();
-        paths.push(format!("and {more} more"));
-    }
+    let paths: Vec<String> = opened.chain(recorder.unprotected()).collect();
     let unprotected = match paths.is_empty() {
         true => String::new(),
-        false => format!("; {NOT_PROTECTED}: {}", paths.join(", ")),
+        false => format!("; {NOT_PROTECTED}: {}", short_list(&paths, PATHS_NAMED)),
     };
     say(&format!(
         "run {} changes this folder itself, hides no secrets such as ~/.ssh, and leaves the network open{unprotected}",

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use clap::Args;
 use nexus_client::{Error, Kind, Result};
 use nexus_run::{BASELINE_BYTES_MAX, OnConflict, Reply, Runs};
+use nexus_text::short_list;
 
 use super::flags::Flags;
 use super::show::{self, Direction};
@@ -68,7 +69,7 @@ pub(super) fn restore(
             }
             match purge || overwritten.is_empty() {
                 true => Ok(false),
-                false => Err(only_copy(name, overwritten)),
+                false => Err(only_copy(name, &overwritten)),
             }
         }
         Ok((Some(mut outcome), notices, _)) => {
@@ -88,14 +89,10 @@ pub(super) fn restore(
 }
 
 /// Refuses to delete a run that has what `--force` has overwritten.
-fn only_copy(name: &str, mut paths: Vec<String>) -> Error {
-    if paths.len() > PATHS_NAMED {
-        let more = paths.split_off(PATHS_NAMED).len();
-        paths.push(format!("and {more} more"));
-    }
+fn only_copy(name: &str, paths: &[String]) -> Error {
     Error::conflict(format!(
         "nothing is left to restore, but the run stays, because it has the only copy of your versions of {}; \
          `nexus run undo {name}` or `back` brings them back, and `nexus run drop {name} --purge` deletes them",
-        paths.join(", ")
+        short_list(paths, PATHS_NAMED)
     ))
 }

@@ -7,6 +7,7 @@ use nexus_client::{Result, Timestamp};
 use nexus_run::{
     Event, HostRule, Line, Listed, Mark, Outcome, Reply, Rule, State, Summary, Traffic,
 };
+use nexus_text::short_list;
 
 use crate::app::App;
 use crate::exit::Exit;
@@ -104,15 +105,8 @@ fn whole(summary: &Summary, took: Option<Duration>, advice: Advice, style: Style
     )];
     text.extend(lines(&summary.lines, style));
     if !summary.refused.is_empty() {
-        let (first, rest) = summary
-            .refused
-            .split_at(summary.refused.len().min(REFUSALS_SHOWN));
-        let more = if rest.is_empty() {
-            String::new()
-        } else {
-            format!(" and {} more", rest.len())
-        };
-        text.push(format!("refused by rules: {}{more}", first.join(", ")));
+        let refused = short_list(&summary.refused, REFUSALS_SHOWN);
+        text.push(format!("refused by rules: {refused}"));
     }
     text.extend(summary.conversations_saved.iter().map(|agent| {
         format!("the conversations of {agent} are saved, and can be resumed outside the run")

@@ -190,12 +190,7 @@ fn merge_id(sides: &Sides<'_>) -> String {
 pub(super) fn named(mut paths: Vec<&str>) -> String {
     paths.sort_unstable();
     paths.dedup();
-    match paths.split_at_checked(NAMED_MAX) {
-        Some((first, rest)) if !rest.is_empty() => {
-            format!("{} and {} more", first.join(", "), rest.len())
-        }
-        _ => paths.join(", "),
-    }
+    nexus_text::short_list(&paths, NAMED_MAX)
 }
 
 async fn may_read(session: &Session, entry: &Entry) -> Result<bool> {
