@@ -191,3 +191,40 @@ async fn a_release_makes_no_version_of_what_others_write() {
     assert_eq!(text(&files, "/a").await, "y");
     assert_eq!(files.getattr(ino).await.unwrap().version, 2);
 }
+
+#[tokio::test]
+async fn a_pipe_is_no_s3_object() {
+    use nexus_fs::objects::{Condition, ListObjects, ObjectName, ReadObject, VERSIONING_KEY};
+    let (_zone, files) = fresh().await;
+    put(&files, "/b/file", "text").await;
+    let directory = files.stat("/b", At::Latest).await.unwrap().ino;
+    let pipe = NewInode {
+        kind: NewKind::File,
+        mode: 0o010_644,
+        uid: 0,
+        gid: 0,
+    };
+    files.make_at(directory, "pipe", pipe, NOW).await.unwrap();
+    for versions in [false, true] {
+        if versions {
+            let enable = vec![(VERSIONING_KEY.to_owned(), Some("Enabled".into()))];
+            files.set_metadata("/b", enable, NOW).await.unwrap();
+        }
+        let bucket = files.bucket("/b").await.unwrap();
+        let all = ListObjects {
+            versions,
+            limit: 10,
+            ..ListObjects::default()
+        };
+        let listed = bucket.list(all).await.unwrap().entries;
+        assert_eq!(Vec::from_iter(listed.into_iter().map(|it| it.0)), ["file"]);
+        let name = ObjectName {
+            key: "pipe".to_owned(),
+            version: None,
+        };
+        let read = bucket.read(ReadObject(name, None)).await;
+        assert!(read.is_err_and(|error| error.kind() == Kind::NotFound));
+        let written = bucket.check_put("pipe", &Condition::default(), 0).await;
+        assert!(written.is_err_and(|error| error.kind() == Kind::WrongType));
+    }
+}

@@ -174,18 +174,20 @@ impl Bucket {
     }
 }
 
-/// Returns the inode at `place` if it has the type that `key` stands for.
+/// Returns the inode at `place` if it has the type that `key` stands for. Like a symbolic link, a named
+/// pipe or a socket is no object.
 pub(super) fn inode_of(key: &str, place: &ResolvedPath<'_>) -> Option<u64> {
     let kind = if key.ends_with('/') {
         FileKind::Directory
     } else {
         FileKind::File
     };
+    let is_special = matches!(place.end, End::Found(entry) if entry.is_special);
     place
         .chain
         .last()
         .copied()
-        .filter(|_| place.kind() == Some(kind))
+        .filter(|_| place.kind() == Some(kind) && !is_special)
 }
 
 pub(super) fn check_stays_in_zone(place: &ResolvedPath<'_>) -> Result<()> {

@@ -10,10 +10,9 @@ use super::bucket::Bucket;
 use super::description::{object_of, stored_at, stored_for};
 use crate::cache::CachedInode;
 use crate::history::hidden_versions::{self, DELETE_VERSION, HiddenVersions};
-use crate::records::{self, DentryRecord, Ended, InodeRecord, LogRecord, kind_code};
+use crate::records::{self, DentryRecord, Ended, InodeRecord, LogRecord};
 use crate::resolve::{End, ResolvedPath};
 use crate::tx::Tx;
-use crate::types::FileKind;
 use crate::types::objects::{Object, VersionId};
 use crate::view::View;
 use crate::{keys, path};
@@ -223,8 +222,7 @@ impl<'a> History<'a> {
             {
                 self.bucket.files.caller.check_may_continue()?;
                 let mut since = name.since;
-                if let Some(DentryRecord { ino, .. }) =
-                    name.value.filter(|it| it.kind == kind_code(FileKind::File))
+                if let Some(DentryRecord { ino, .. }) = name.value.filter(DentryRecord::is_regular)
                 {
                     if name.end <= at {
                         return Ok(Some(Event {

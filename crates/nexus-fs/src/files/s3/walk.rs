@@ -201,6 +201,7 @@ impl<'a> KeyWalk<'a> {
         }
         for Child { name, dentry } in children {
             match kind_of(dentry.kind)? {
+                FileKind::File if dentry.is_special => None,
                 FileKind::File => level.ready.insert(name, dentry),
                 FileKind::Directory => level.ready.insert(name + "/", dentry),
                 FileKind::Symlink => None,
