@@ -156,3 +156,35 @@ fn the_updated_fork_of_zone_format_15_has_its_base_its_past_and_its_conflict() {
     cli.ok(["merge", "/try", "--strategy", "theirs"]);
     assert_eq!(cli.ok(["cat", "/p/contested"]), "fork");
 }
+
+#[test]
+fn a_merge_names_the_hard_links_that_become_copies() {
+    use crate::sharing::ok;
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let work = "write -p /p/a one; fork /p /f; ln /f/a /f/link; write /f/plain two";
+    work.split("; ").for_each(|line| _ = ok(&cli, line));
+    assert!(ok(&cli, "merge /f --dry-run").contains("/p/link: a hard link in the fork"));
+    let report = shown(&cli, &["merge", "/f"]);
+    assert_eq!(report["copied_links"], json!(["/p/link"]));
+    assert_eq!(ok(&cli, "cat /p/link"), "one");
+}
+
+#[test]
+fn a_merge_warns_if_changes_may_have_arrived_by_another_route() {
+    use crate::sharing::ok;
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let one_route = "write -p /p/a one; fork /p /f; fork /p /g; fork /p /h; write /f/new two; \
+        merge /f --into /g; merge /g; merge /h; merge /g; rm /f/new";
+    for line in one_route.split("; ") {
+        assert!(!ok(&cli, line).contains("warning"), "{line}");
+    }
+    // The fork equals its base again, but `/p` has received `new` through `/g`.
+    for line in ["merge /g --into /f --dry-run", "merge /f"] {
+        assert!(ok(&cli, line).contains("can miss a deletion"), "{line}");
+    }
+    assert_eq!(shown(&cli, &["merge", "/f"])["other_route"], true);
+}

@@ -55,7 +55,7 @@ fn parts_of_review(review: &mut ReviewMerge) -> Parts<'_> {
 crate::outward! {
     Workspace { path path, name created_by }
     Fork { path path, inside origin_path, name created_by }
-    MergeReport { path fork, path into, part changes, part conflicts, path backups }
+    MergeReport { path fork, path into, part changes, part conflicts, path backups, path copied_links }
     ForkUpdate { path fork, part conflicts, path left_out }
     MergeChange { path path, path old_path }
     MergeConflict { path path }
@@ -270,6 +270,13 @@ pub struct MergeReport {
     pub conflicts: Vec<MergeConflict>,
     /// Backups that the merge leaves unchanged, because it applied the change to the newly saved file.
     pub backups: Vec<String>,
+    /// Files that are hard links in the fork, and separate copies in the target.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copied_links: Vec<String>,
+    /// Whether other merges also connect the fork and the target. If one side has since deleted or
+    /// reverted something that arrived that way, this merge can miss that or bring it back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub other_route: bool,
 }
 
 /// One change that a merge makes in the target.

@@ -411,6 +411,10 @@ pub fn merged(fork: u64, target: u64) -> Bytes {
     key.number(fork).number(target).done()
 }
 
+pub fn all_merges() -> KeyRange {
+    KeyRange::prefix(&b"wm"[..])
+}
+
 /// Returns the range of a fork's merge records.
 pub fn merges_of(fork: u64) -> KeyRange {
     KeyRange::prefix(Key::tag(b'w', 9).text("m").number(fork).done())

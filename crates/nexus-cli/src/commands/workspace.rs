@@ -405,7 +405,20 @@ fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2], can_win:
             "backup      {path}: left unchanged; the newly saved file has the change"
         ));
     }
+    for link in &report.copied_links {
+        let path = format::printable(link);
+        lines.push(format!(
+            "copy        {path}: a hard link in the fork, but a separate file in the target"
+        ));
+    }
     let into = format::printable(&report.into);
+    if report.other_route {
+        let fork = format::printable(&report.fork);
+        lines.push(format!(
+            "warning     other merges also connect {fork} and {into}, so this one can miss a deletion \
+             or a revert, or bring back what was deleted; check `nexus diff {into} {fork}`"
+        ));
+    }
     lines.push(match (report.revision, report.applied) {
         (Some(revision), _) => format!("merged into {into} in r{revision}"),
         (None, true) if !report.changes.is_empty() => format!("merged into {into}"),

@@ -11,11 +11,17 @@ import { h } from "../vendor/core.js";
 
 /** @type {(fork: string, reviewed: import("../review/merge-review.js").Reviewed) => Promise<void>} */
 async function merge(fork, reviewed) {
-  const { applied, into, changes, revision, backups } = await post("merge", { fork, ...reviewed });
+  const report = await post("merge", { fork, ...reviewed });
+  const { applied, into, changes, revision, backups, copied_links: links = [] } = report;
   if (!applied) throw new Error("there are new conflicts, so nothing was merged; reload the page to resolve them");
   if (!reviewed.only) go(href("files", into));
   const left = backups.length ? ` Left ${count(backups.length, "backup")} unchanged.` : "";
-  reportRevertible(`Merged ${count(changes.length, "change")}.${left}`, revision ? [revision] : [], into);
+  const copied = links.length ? ` Copied ${count(links.length, "hard link")} as separate files.` : "";
+  const route = report.other_route
+    ? " Other merges also connect these directories, so a deletion or a revert may have been missed. Compare them."
+    : "";
+  const text = `Merged ${count(changes.length, "change")}.${left}${copied}${route}`;
+  reportRevertible(text, revision ? [revision] : [], into);
 }
 
 /** @param {PageProps} props */

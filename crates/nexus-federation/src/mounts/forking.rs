@@ -360,6 +360,7 @@ impl Site {
             report.changes.extend(part.changes);
             report.conflicts.extend(part.conflicts);
             report.backups.extend(part.backups);
+            report.copied_links.extend(part.copied_links);
         }
         report.changes.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(report)

@@ -46,7 +46,8 @@ messages! {
     MergeChange = MergeChange { kind, path, old_path, }
     MergeConflict = MergeConflict { kind, path, resolved, }
     MergeReport = MergeResponse {
-        fork, into, base, merged, revision, applied, changes, conflicts, backups,
+        fork, into, base, merged, revision, applied, changes, conflicts, backups, copied_links,
+        other_route,
     }
     Cursor = Cursor { name, owner, position, created = created_ns, moved = moved_ns, }
     CursorPage = CursorPage { cursors, next, }

@@ -43,6 +43,7 @@ mod repositories;
 mod resolutions;
 mod restricted;
 mod review;
+mod routes;
 mod selection;
 mod sides;
 mod text;
@@ -77,6 +78,11 @@ pub struct MergeReport {
     /// Backups that are left as they are, because the changes were merged into the file that was saved
     /// in their place.
     pub backups: Vec<String>,
+    /// Files that are hard links in the fork, and separate copies in the target.
+    pub copied_links: Vec<String>,
+    /// Whether other merges also connect the fork and the target. If one side has since deleted or
+    /// reverted something that arrived that way, this merge can miss that or bring it back.
+    pub other_route: bool,
 }
 
 /// One change that a merge makes in the target.

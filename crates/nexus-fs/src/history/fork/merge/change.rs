@@ -150,6 +150,9 @@ impl Planner<'_, '_> {
             self.places.made(ino, &at);
             self.plan.placements.push(Placement::Make { ino, made, at });
         } else {
+            if theirs.links > 1 {
+                self.plan.links.insert(at.path());
+            }
             let at = Destination::Location(at);
             self.plan.additions.push(Addition { at, made });
         }
@@ -191,6 +194,9 @@ impl Planner<'_, '_> {
             let made = NewEntry::of(self.sides.theirs(), path, new.ino.0, &theirs).await?;
             self.plan.note(MergeChangeKind::Added, target.clone());
             self.plan.taken.take_path(target.clone());
+            if !new.is_dir() && new.links > 1 {
+                self.plan.links.insert(target.clone());
+            }
             let at = Destination::Path(target);
             self.plan.additions.push(Addition { at, made });
         }
@@ -217,6 +223,9 @@ impl Planner<'_, '_> {
         if new.kind != old.kind || ours.record.file_kind() != new.kind {
             self.conflict(MergeConflictKind::Kind, ours.path.clone());
             return Ok(());
+        }
+        if old.ino != new.ino && !new.is_dir() && new.links > 1 {
+            self.plan.links.insert(ours.path.clone());
         }
         if SpecialFile::of_mode(ours.record.special) != new.special {
             return self.replace_special((path, old, new), ours).await;

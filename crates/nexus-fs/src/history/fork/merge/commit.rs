@@ -237,8 +237,16 @@ impl<'r> Job<'r> {
             changes: std::mem::take(&mut plan.changes),
             conflicts: std::mem::take(&mut plan.conflicts),
             backups: std::mem::take(&mut plan.backups).into_iter().collect(),
+            copied_links: Vec::new(),
+            other_route: Box::pin(sides.has_other_route()).await?,
         };
         report.changes.sort_by(|a, b| a.path.cmp(&b.path));
+        // Only the paths of changes have been checked for visibility.
+        let links = report
+            .changes
+            .iter()
+            .filter_map(|it| plan.links.take(&it.path));
+        report.copied_links = links.collect();
         if self.is_private {
             report.backups = readable_paths(self.session, report.backups).await?;
         }

@@ -49,6 +49,8 @@ pub(super) struct Plan {
     pub moved: HashMap<String, MovedEntry>,
     /// The paths of the backups that do not get the changes of the other side.
     pub backups: BTreeSet<String>,
+    /// The paths in the target that stand for new hard links of the fork.
+    pub links: HashSet<String>,
     pub restricted: Vec<Restricted>,
     pub causes: Causes,
 }
