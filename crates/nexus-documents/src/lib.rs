@@ -46,13 +46,28 @@ pub const PAGE_BREAK: &str = "\u{c}\n";
 /// there is no parser for its format. `LimitExceeded` if the text exceeds [`TEXT_BYTES_MAX`].
 pub fn text(format: Format, bytes: &[u8]) -> Result<String> {
     let text = match format {
-        Format::Plain | Format::Markdown | Format::Code | Format::Table => decode::text(bytes),
-        Format::Json => decode::without_escapes(decode::text(bytes)),
+        Format::Plain | Format::Markdown | Format::Code | Format::Table | Format::Json => {
+            return plain_text(format, decode::text(bytes));
+        }
         Format::Html => html::text(&decode::text(bytes)),
         Format::Notebook => notebook::text(&decode::text(bytes))?,
         Format::Mail => MailReader::default().text(bytes)?,
         Format::Pdf => pdf::text(bytes)?,
         Format::Office => office::text(bytes)?,
+    };
+    check_length(&text)?;
+    Ok(text)
+}
+
+/// Works like [`text`], for a file that is already decoded and whose format needs no parser.
+///
+/// # Errors
+///
+/// `LimitExceeded` if the text exceeds [`TEXT_BYTES_MAX`].
+pub fn plain_text(format: Format, decoded: String) -> Result<String> {
+    let text = match format {
+        Format::Json => decode::without_escapes(decoded),
+        _ => decoded,
     };
     check_length(&text)?;
     Ok(text)

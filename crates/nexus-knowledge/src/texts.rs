@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::future::Either;
 use nexus_documents::{Format, HEAD_BYTES, MailReader, TEXT_BYTES_MAX};
 use nexus_fs::{At, Etag, FileBytes, Session, Stat};
 use nexus_kernel::{Error, Result};
@@ -143,21 +144,19 @@ impl Opened {
     }
 }
 
-/// Returns a content in UTF-8, so that a parser cannot detect another encoding, and its own encoding.
-fn unambiguous(bytes: Bytes, setting: Option<&str>) -> (Bytes, Detected) {
-    let detected = Detected::of(&bytes, setting);
+/// Returns a content in UTF-8, so that the parser process cannot detect another encoding.
+fn unambiguous(bytes: Bytes, detected: &Detected) -> Bytes {
     if Detected::is_plain_utf8(&bytes) {
-        return (bytes, detected);
+        return bytes;
     }
     // A byte order mark overrules the declaration in the text.
-    let marked = format!("\u{feff}{}", detected.text(&bytes));
-    (marked.into(), detected)
+    format!("\u{feff}{}", detected.text(&bytes)).into()
 }
 
-fn plain(format: Format, bytes: Bytes, setting: Option<&str>) -> Result<Text> {
-    let (bytes, detected) = unambiguous(bytes, setting);
+fn plain(format: Format, bytes: &[u8], setting: Option<&str>) -> Result<Text> {
+    let detected = Detected::of(bytes, setting);
     Ok(Text {
-        text: nexus_documents::text(format, &bytes)?,
+        text: nexus_documents::plain_text(format, detected.text(bytes))?,
         format,
         detected: Some(detected),
         ignores_setting: false,
@@ -172,6 +171,15 @@ fn kind_of(version: u32, format: Format, how: &str) -> String {
         _ => "",
     };
     format!("text-{} {} {how}", version + 1, format.as_str())
+}
+
+/// Returns the kind of a content's detected encoding in the store. A setting can be any text, so it
+/// is hashed.
+fn kind_of_encoding(setting: Option<&str>) -> String {
+    match setting {
+        Some(setting) => format!("encoding-{VERSION} {}", blake3::hash(setting.as_bytes())),
+        None => format!("encoding-{VERSION}"),
+    }
 }
 
 impl Texts {
@@ -229,10 +237,10 @@ impl Texts {
             (true, _) => Err(Error::limit(
                 "documents larger than 64 MiB are not parsed; split the document",
             )),
-            (false, ..=FIRST_BYTES) => plain(format, file.first, setting.as_deref()),
+            (false, ..=FIRST_BYTES) => plain(format, &file.first, setting.as_deref()),
             (false, size) if size <= TEXT_BYTES_MAX as u64 => {
                 let bytes = file.whole(files).await?;
-                run_blocking(move || plain(format, bytes, setting.as_deref())).await?
+                run_blocking(move || plain(format, &bytes, setting.as_deref())).await?
             }
             (false, _) => Err(Error::limit(
                 "the file has more than 16 MiB of text; split it, or use grep",
@@ -251,16 +259,8 @@ impl Texts {
         let has_setting = file.setting.is_some();
         let is_decoded = format == Format::Html || (format == Format::Notebook && has_setting);
         let (parsed, detected) = if is_decoded {
-            let setting = file.setting.clone();
-            let bytes = file.whole(files).await?;
-            let (bytes, detected) =
-                run_blocking(move || unambiguous(bytes, setting.as_deref())).await?;
-            let name = detected.encoding.name();
-            (
-                self.parsed(etag, format, name, version, ready(Ok(bytes)))
-                    .await?,
-                Some(detected),
-            )
+            let (parsed, detected) = Box::pin(self.decoded(files, file, format, version)).await?;
+            (parsed, Some(detected))
         } else {
             let ocr = crate::parser::may_need_ocr(format)
                 .then(|| self.parser.ocr())
@@ -278,6 +278,39 @@ impl Texts {
             detected,
             ignores_setting: has_setting && !is_decoded,
         })
+    }
+
+    /// Parses a document whose text depends on its encoding. The encoding is cached too, because
+    /// detecting it takes the whole file.
+    async fn decoded(
+        &self,
+        files: &Session,
+        file: Opened,
+        format: Format,
+        version: u32,
+    ) -> Result<(Parsed, Detected)> {
+        let (etag, setting) = (file.etag, file.setting.clone());
+        let kind = kind_of_encoding(setting.as_deref());
+        let kept = self.kept(etag, &kind).await;
+        let kept = kept.and_then(|kept| serde_json::from_slice::<Detected>(&kept).ok());
+        let whole = Box::pin(file.whole(files));
+        let (detected, whole) = if let Some(detected) = kept {
+            (detected, Either::Left(whole))
+        } else {
+            let bytes = whole.await?;
+            let read = bytes.clone();
+            let detected = run_blocking(move || Detected::of(&read, setting.as_deref())).await?;
+            let value = serde_json::to_vec(&detected).expect("it is plain data");
+            self.keep(etag, &kind, value).await;
+            (detected, Either::Right(ready(Ok::<_, Error>(bytes))))
+        };
+        let (name, known) = (detected.encoding.name(), detected.clone());
+        let content = async move {
+            let bytes = whole.await?;
+            run_blocking(move || unambiguous(bytes, &known)).await
+        };
+        let parsed = self.parsed(etag, format, name, version, content).await?;
+        Ok((parsed, detected))
     }
 
     /// Parses a content, unless its text is cached. `how` names whatever else the text depends on.

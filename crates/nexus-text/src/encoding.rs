@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252, X_USER_DEFINED};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use self::choice::{Basis, Detected};
 
@@ -18,6 +19,19 @@ pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 /// UTF-8, UTF-16 in one byte order, or a legacy code page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Encoding(&'static encoding_rs::Encoding);
+
+impl Serialize for Encoding {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Encoding {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        Self::called(&name).ok_or_else(|| de::Error::custom("unknown encoding"))
+    }
+}
 
 impl Encoding {
     /// Returns the encoding that has this label in the WHATWG Encoding Standard, or this name in

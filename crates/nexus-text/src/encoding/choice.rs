@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use encoding_rs::{GBK, ISO_2022_JP, UTF_8};
+use serde::{Deserialize, Serialize};
 
 use super::chance::{self, Look};
 use super::{Encoding, declared, detect, guess};
@@ -16,7 +17,7 @@ const DAMAGE_RATIO: usize = 20;
 const LABEL_CHARS_MAX: usize = 40;
 
 /// Why a file is read in an encoding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Basis {
     /// A user set it for the file.
     Set,
@@ -31,7 +32,7 @@ pub enum Basis {
 }
 
 /// The encoding in which a file is read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detected {
     /// The encoding.
     pub encoding: Encoding,
