@@ -87,6 +87,10 @@ pub struct Glob {
 /// The response streams the results as they are found, one JSON object per line. If some files
 /// cannot be searched, the search continues, and the last line is an error that states how many
 /// were skipped.
+///
+/// Without `documents` and `notices`, the header `x-nexus-skipped-documents` counts the documents
+/// whose text was not searched. If it ends with `+`, the search was still running, and a trailer of
+/// the same name has the final count.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

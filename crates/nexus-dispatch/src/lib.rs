@@ -30,7 +30,7 @@ use nexus_service_api::Context;
 pub use etags::{expected_etag, unquoted};
 pub use namespace::{Namespace, SYSTEM_DIRECTORY};
 pub use nexus_client::{Client, LeftOut};
-pub use notes::Notes;
+pub use notes::{Notes, SkippedDocuments};
 pub use remote::Remote;
 pub use request::{AnyAnswer, AnyRequest, Items, Request};
 pub use zone_client::ZoneClient;

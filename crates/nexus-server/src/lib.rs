@@ -53,6 +53,7 @@ mod scim;
 mod serve;
 mod shared;
 mod shared_memory;
+mod skipped_documents;
 mod stopwatch;
 mod tickets;
 mod tls;

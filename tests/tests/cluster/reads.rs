@@ -104,6 +104,16 @@ fn check_reads_are_recorded(cluster: &Cluster, follower: usize) {
             &ask(&follower[0], "GET", target, b"").ok()
         ));
     }
+    patiently(&cli, "write /audited/h.pdf %PDF-1.4");
+    let forwarded = ask(
+        &follower[0],
+        "GET",
+        "/api/v2/grep?pattern=absent&path=/audited",
+        b"",
+    )
+    .ok();
+    assert!(!is_of_a_follower(&forwarded));
+    assert_eq!(forwarded.header("x-nexus-skipped-documents"), "1");
 }
 
 #[test]

@@ -132,6 +132,12 @@ fn documents_are_counted_and_searched_across_zones_in_the_past_and_in_proposals(
         lines.collect::<Vec<_>>().join("\n")
     };
     refused(&admin, "grep nowhere", "4 documents");
+    for (query, skipped) in [("", "4"), ("&path=/remote", "1"), ("&path=/split", "1")] {
+        let target = format!("/api/v2/grep?pattern=nowhere{query}");
+        let found = node.http().get(&target).ok();
+        assert_eq!(found.text(), "");
+        assert_eq!(found.header("x-nexus-skipped-documents"), skipped);
+    }
     refused(
         &admin,
         "grep nowhere -g /remote/*.pdf",

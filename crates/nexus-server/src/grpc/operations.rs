@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use nexus_api::{REPLICATION_HEADER, Retry};
 use nexus_app::encoded::{self, Reply, Served};
+use nexus_dispatch::SkippedDocuments;
 use nexus_kernel::Result;
 use nexus_proto::Encoded;
 use nexus_resources::memory::Reservation;
@@ -23,6 +24,7 @@ use tower::service_fn;
 use super::{FEW_NAMES_BYTES_MAX, server, status};
 use crate::protocol::Protocol;
 use crate::shared::Shared;
+use crate::skipped_documents;
 
 /// The size limit for messages from a mount. A mount splits its writes to fit this limit,
 /// regardless of the node's limit.
@@ -75,7 +77,11 @@ pub(super) async fn answer(
         }
         (None, None) => super::internal().into_http(),
     };
-    response.map(Body::new)
+    let mut response = response.map(Body::new);
+    match response.extensions_mut().remove::<SkippedDocuments>() {
+        Some(skipped) => skipped_documents::in_trailer(response, skipped),
+        None => response,
+    }
 }
 
 /// Reserves memory for the first message of a body, which begins with a flag and the message's length.
@@ -126,6 +132,9 @@ async fn call<A>(
     let notes = zone.take_notes();
     let mut response = tonic::Response::new(codec.call(&zone, request.into_inner()).await?);
     notes.left_out.write_to(response.metadata_mut().as_mut());
+    if let Some(skipped) = notes.skipped_documents() {
+        response.extensions_mut().insert(skipped);
+    }
     if let Some(level) = notes.level() {
         response.metadata_mut().insert(
             REPLICATION_HEADER,

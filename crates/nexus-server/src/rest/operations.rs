@@ -21,6 +21,7 @@ use super::ndjson::{NDJSON, ndjson};
 use super::parameters::Parameters;
 use super::problem::Problem;
 use crate::shared::Shared;
+use crate::skipped_documents;
 use nexus_app::encoded::{Answer, Served, WRONG_JSON};
 
 /// The REST route of one operation.
@@ -80,6 +81,12 @@ impl Route {
         let mut zone = shared.client_of(&extensions, Some(&json))?;
         let notes = zone.take_notes();
         let answer = self.answer(&zone, json, lines, host).await;
+        let answer = match (answer, notes.skipped_documents()) {
+            (Ok(response), Some(skipped)) => {
+                Ok(Box::pin(skipped_documents::in_header(response, skipped)).await)
+            }
+            (answer, _) => answer,
+        };
         let header = notes.level().map(|it| [(REPLICATION_HEADER, it.as_str())]);
         let answer = answer.map(|mut response| {
             notes.left_out.write_to(response.headers_mut());

@@ -34,6 +34,7 @@ mod rest;
 mod rest_content;
 mod shared_encoding;
 mod silence;
+mod skipped_documents;
 mod slow_socket;
 mod support;
 mod system_files;
