@@ -31,6 +31,27 @@ pub(crate) fn directory_of(path: &Path) -> Option<&Path> {
     path.ancestors().find(|above| above.ends_with(".git"))
 }
 
+/// Returns the git directory of the innermost repository that contains a path: a submodule's, or else `.git`.
+pub(crate) fn repository_of(path: &Path) -> Option<&Path> {
+    repository_by(path, Path::exists)
+}
+
+/// Works like [`repository_of`], with the files for which `exists` holds. The name of a submodule may have any number
+/// of components, so only its entries show where its git directory is.
+pub(crate) fn repository_by(path: &Path, exists: impl Fn(&Path) -> bool) -> Option<&Path> {
+    let top = directory_of(path)?;
+    let is_in_modules = |directory: &&Path| {
+        let inside = directory.strip_prefix(top);
+        inside.is_ok_and(|it| it.iter().any(|name| name == "modules"))
+    };
+    let has_layout = |directory: &&Path| {
+        let mut names = ["HEAD", "objects", "refs"].into_iter();
+        names.all(|name| exists(&directory.join(name)))
+    };
+    let submodule = path.ancestors().take_while(is_in_modules).find(has_layout);
+    submodule.or(Some(top))
+}
+
 /// Returns whether a path is a git object, or a directory of them. Objects are content-addressed, so
 /// an extra one is harmless.
 pub(crate) fn is_object(path: &Path) -> bool {

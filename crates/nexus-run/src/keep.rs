@@ -254,7 +254,13 @@ impl Run {
             git::is_object(path) && is_new(path) && !git::directory_of(path).is_some_and(is_new)
         };
         let steps = keep.steps.values().filter(|step| !stays(&step.path));
-        let plan = self.plan(steps.map(opposite).collect(), &Policy::default())?;
+        let pending: Vec<PendingChange> = steps.map(opposite).collect();
+        let conflicts = self.packed_since(pending.iter())?;
+        let policy = Policy {
+            conflicts: &conflicts,
+            ..Policy::default()
+        };
+        let plan = self.plan(pending, &policy)?;
         let outcome = self.outcome(&plan, on_conflict);
         if outcome.applied {
             self.mark("before undoing")?;

@@ -38,7 +38,7 @@ pub(crate) struct Entry {
     /// Why an agent's state could not be saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unsaved: Option<String>,
-    /// If the path is a `.git` directory, the references that a run in place has moved.
+    /// If the path is a git directory, the references that a run in place has moved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) moves: Moves,
 }

@@ -194,3 +194,12 @@ fn directories_that_are_removed_outside_keep_the_files_of_the_run() {
         refused "an undo was interrupted" nexus run keep r; nexus run undo r; clean"#,
     );
 }
+
+#[test]
+fn an_undo_names_a_branch_that_git_has_packed_since_the_keep() {
+    check(
+        r#"nexus run -q --name r -- git branch work; nexus run keep r; git pack-refs --all
+        refused ".git/refs/heads/work" nexus run undo r; git rev-parse --verify work; clean
+        git branch -qD work; nexus run undo r; clean"#,
+    );
+}

@@ -102,3 +102,34 @@ fn a_repository_outside_the_project_is_named_with_the_command_that_resets_it() {
         done"#,
     );
 }
+
+#[test]
+fn a_submodule_is_restored_like_any_repository() {
+    in_repository(
+        r#"git clone -q . ~/library; git -c protocol.file.allow=always submodule -q add ~/library lib/refs
+        git commit -qm top; cd lib/refs; git gc -q; before=$(git for-each-ref); cd ../..
+        place r "cd lib/refs; $agent; git tag new"; git -C lib/refs gc -q
+        lacks "$(nexus run drop r)" warning; at "top "
+        (cd lib/refs; at "start "; same "$(git for-each-ref)" "$before")
+        nexus run undo r; (cd lib/refs; at "agent "; same "$(git tag)" new; git commit -qm mine --allow-empty; git gc -q)
+        refused "can overwrite your change to refs/heads/main" nexus run drop r; cd lib/refs; at "mine ""#,
+    );
+}
+
+#[test]
+fn a_reftable_that_git_has_rewritten_since_is_never_restored() {
+    in_repository(
+        r#"rm -rf .git; git init -qb main --ref-format=reftable 2>/dev/null || exit 0; git add .; git commit -qm start
+        place r "$agent"; nexus run drop r; at "start "; nexus run undo r; at "agent "; git gc -q
+        refused "reftable format" nexus run drop r; refused "reftable format" nexus run drop r --force; at "agent "
+        nexus run keep r .git; nexus run drop r; at "agent  M a""#,
+    );
+}
+
+#[test]
+fn a_branch_that_was_packed_in_a_bare_repository_is_named() {
+    in_repository(
+        r#"git init -q --bare remote.git; place r 'git push -q remote.git main'; git -C remote.git pack-refs --all
+        refused "remote.git/refs/heads/main" nexus run drop r; git -C remote.git fsck"#,
+    );
+}

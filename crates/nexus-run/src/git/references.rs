@@ -64,11 +64,11 @@ pub(crate) fn without(file: &[u8], names: &BTreeSet<String>) -> Vec<u8> {
     rest
 }
 
-/// Splits the path of a loose reference or of `packed-refs` into the `.git` directory and the name.
-pub(crate) fn split(path: &Path) -> Option<(&Path, &str)> {
-    let top = super::directory_of(path).filter(|_| !super::is_lock(path))?;
+/// Returns the name that a loose reference or `packed-refs` has in the git directory `top`.
+pub(crate) fn name_in<'a>(top: &Path, path: &'a Path) -> Option<&'a str> {
     let name = path.strip_prefix(top).ok()?.to_str()?;
-    (name == PACKED || name.starts_with("refs/")).then_some((top, name))
+    let is_reference = name == PACKED || name.starts_with("refs/");
+    (is_reference && !super::is_lock(path)).then_some(name)
 }
 
 /// Returns whether a real checkout is on a branch. Only those count for whose `HEAD` file `stays` holds.

@@ -8,14 +8,19 @@ use std::{fs, io};
 use super::baseline::{Baseline, Update};
 use super::manifest::Item;
 use crate::files::READ_BYTES_MAX;
-use crate::git::references::{PACKED, Packed, split};
+use crate::git::references::{PACKED, Packed, name_in};
+use crate::git::repository_by;
 use crate::stage::{Move, Moves};
 
 /// Returns the references that some updates move, by repository. The baseline must not have the updates yet.
 pub(super) fn moves(baseline: &Baseline, updates: &[&Update]) -> io::Result<Vec<(PathBuf, Moves)>> {
     let mut repositories = BTreeMap::<&Path, BTreeMap<&str, Option<&Item>>>::new();
+    // The command may have added or removed a submodule.
+    let exists = |path: &Path| baseline.manifest.get(path).is_some() || path.exists();
     for update in updates {
-        if let Some((top, name)) = split(&update.path) {
+        if let Some(top) = repository_by(&update.path, exists)
+            && let Some(name) = name_in(top, &update.path)
+        {
             let files = repositories.entry(top).or_default();
             files.insert(name, update.new.as_ref());
         }

@@ -1,15 +1,20 @@
 //! [`Reference`]: a branch or tag that restoring a run in place would move, and what to tell the user about it.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::PathBuf;
 
 use nexus_kernel::Result;
 
+use super::plan::PendingChange;
 use crate::failure::Context;
-use crate::git::references::{PACKED, Packed};
-use crate::paths::quoted;
+use crate::git::references::{PACKED, Packed, name_in};
+use crate::paths::{parent, quoted};
 use crate::run::Run;
-use crate::stage::{Entry, Set};
+use crate::stage::{Change, Entry, Set};
+
+const PACKED_SINCE: &str =
+    "`git gc` or `git pack-refs` has since moved it to packed-refs; move or delete it with git";
 
 /// A reference with its value before a restoration, in the real repository, and after the restoration.
 pub(super) struct Reference {
@@ -100,6 +105,39 @@ impl Run {
             }
         }
         Ok(all)
+    }
+
+    /// Returns a conflict for each loose reference that would be removed, but that git has packed since. Its file is
+    /// gone, so it would count as restored while it still has the run's value.
+    pub(super) fn packed_since<'a>(
+        &self,
+        pending: impl Iterator<Item = &'a PendingChange>,
+    ) -> Result<Vec<(PathBuf, String)>> {
+        let mut conflicts = Vec::new();
+        for PendingChange { change, .. } in pending {
+            let is_packed = self.is_packed(change);
+            if is_packed.could_not("read a git repository", &change.path)? {
+                conflicts.push((change.path.clone(), PACKED_SINCE.to_owned()));
+            }
+        }
+        Ok(conflicts)
+    }
+
+    fn is_packed(&self, Change { path, from, to }: &Change) -> io::Result<bool> {
+        let tops = path.ancestors().filter(|it| it.ends_with("refs"));
+        for top in tops.map(parent).filter(|_| to.is_none()) {
+            let Some(name) = name_in(top, path).filter(|_| !path.exists()) else {
+                continue;
+            };
+            let packed = Packed::parse(self.contents.read_real(&top.join(PACKED))?.as_deref());
+            if let Some(value) = packed.value(name, None)
+                && let Some(loose) = self.contents.read(path, from.as_ref())?
+                && loose.trim_ascii_end() == value.as_bytes()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

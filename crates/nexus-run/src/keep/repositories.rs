@@ -16,12 +16,16 @@ use crate::file_state::{Body, FileState, is_directory};
 use crate::files::real;
 use crate::git;
 use crate::git::layout::Repository;
-use crate::git::references::{PACKED, Packed, has_checkout, split, without};
+use crate::git::references::{PACKED, Packed, has_checkout, name_in, without};
 use crate::paths::{parent, subtree};
 use crate::run::Run;
 use crate::stage::Change;
 
 const MOVED: &str = "it was also moved outside the run";
+const IN_REFTABLE: &str = "the branches and tags are in the reftable format, and git has rewritten them outside the run; \
+     not even --force restores them, so leave the repository as it is and move them with git";
+/// The file that names the tables of a repository in the reftable format.
+const TABLES: &str = "reftable/tables.list";
 /// What git rewrites in passing. These files hold no work, so they stay as they are if they have changed since.
 const INCIDENTAL: [&str; 9] = [
     "logs",
@@ -41,7 +45,7 @@ pub(super) type Pending = BTreeMap<PathBuf, PendingChange>;
 
 struct Merge<'a> {
     run: &'a Run,
-    /// The `.git` directory, and its real state.
+    /// The git directory, which may be a submodule's, and its real state.
     top: &'a Path,
     directory: FileState,
     pending: &'a mut Pending,
@@ -57,7 +61,7 @@ impl Run {
     ) -> Result<Vec<(PathBuf, String)>> {
         let mut tops = BTreeSet::<PathBuf>::new();
         for path in pending.keys() {
-            tops.extend(git::directory_of(path).map(Path::to_owned));
+            tops.extend(git::repository_of(path).map(Path::to_owned));
         }
         tops.extend(references.iter().map(|it| it.repository.clone()));
         let mut conflicts = Vec::new();
@@ -88,10 +92,17 @@ impl Merge<'_> {
     fn all(&mut self, references: &[Reference]) -> io::Result<()> {
         let (mut names, mut indexes) = (BTreeSet::<String>::new(), Vec::new());
         for Change { path, .. } in self.changes().into_iter().filter(Change::is_of_file) {
+            if git::repository_of(&path) != Some(self.top) {
+                continue;
+            }
+            if path.ends_with(TABLES) {
+                self.tables(&path)?;
+                continue;
+            }
             let inside = path.strip_prefix(self.top).unwrap_or(&path);
             let is_incidental =
                 !inside.starts_with(STASHES) && INCIDENTAL.iter().any(|it| inside.starts_with(it));
-            let name = split(&path).map(|(_, name)| name.to_owned());
+            let name = name_in(self.top, &path).map(str::to_owned);
             if !is_incidental && name.is_none() {
                 indexes.extend(git::is_index(&path).then_some(path));
             } else if self.has_changed(&path)? {
@@ -155,6 +166,29 @@ impl Merge<'_> {
         self.conflicts.push((path, reason));
     }
 
+    /// Refuses to restore a list of tables that has changed since, or that would name a missing table.
+    fn tables(&mut self, list: &Path) -> io::Result<()> {
+        let (contents, directory) = (&self.run.contents, parent(list));
+        let Some(Change { from, to, .. }) = self.pending.get(list).map(|it| &it.change) else {
+            return Ok(());
+        };
+        let found = real::thing(list)?;
+        let is_known = contents.are_same(list, found.as_ref(), from.as_ref())?
+            || contents.are_same(list, found.as_ref(), to.as_ref())?;
+        let names = self.planned(list)?.unwrap_or_default();
+        let is_complete = String::from_utf8_lossy(&names).lines().all(|name| {
+            let table = directory.join(name);
+            let planned = self.pending.get(&table);
+            planned.map_or_else(|| table.exists(), |it| it.change.to.is_some())
+        });
+        if !is_known || !is_complete {
+            // A forced drop adopts the files that have conflicts, so this one is the directory's.
+            self.pending.retain(|path, _| !path.starts_with(directory));
+            self.refuse(directory.to_owned(), IN_REFTABLE.to_owned());
+        }
+        Ok(())
+    }
+
     /// Gives each reference that the run has moved its merged value, and leaves every other its real one. `names` are
     /// those whose loose files the run has changed.
     fn references(&mut self, mut names: BTreeSet<String>, all: &[Reference]) -> io::Result<()> {
@@ -210,7 +244,7 @@ impl Merge<'_> {
         }
     }
 
-    /// Merges an index, also that of a linked worktree or a submodule.
+    /// Merges an index, also that of a linked worktree.
     fn index(&mut self, path: &Path) -> io::Result<()> {
         let (directory, found) = (parent(path), real::thing(path)?);
         let to = self.pending.get(path).and_then(|it| it.change.to.as_ref());

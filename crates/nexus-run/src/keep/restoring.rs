@@ -293,7 +293,7 @@ impl Run {
         for top in repositories {
             let shown = self.shown(top);
             let references = plan.references.iter();
-            let references = references.filter(|it| it.repository == top);
+            let references = references.filter(|it| git::directory_of(&it.repository) == Some(top));
             if is_applied {
                 notes.push(format!(
                     "{shown} is restored only as a whole, so its branches, tags, HEAD and index were left as they are"
@@ -398,7 +398,8 @@ impl Run {
         let pending = pending.into_iter().map(|it| (it.change.path.clone(), it));
         let mut pending: Pending = pending.collect();
         let references = self.references(sets, is_approved)?;
-        let conflicts = self.merge_later_git_use(&mut pending, &references)?;
+        let mut conflicts = self.merge_later_git_use(&mut pending, &references)?;
+        conflicts.extend(self.packed_since(pending.values())?);
         let policy = Policy {
             repairs_objects: true,
             conflicts: &conflicts,
@@ -474,7 +475,7 @@ impl Run {
 fn restored_tips(plan: &Plan) -> BTreeMap<PathBuf, Vec<String>> {
     let mut all = BTreeMap::<PathBuf, Vec<String>>::new();
     for step in plan.steps.iter().filter(|it| git::is_index(&it.path)) {
-        all.extend(git::directory_of(&step.path).map(|top| (top.to_owned(), Vec::new())));
+        all.extend(git::repository_of(&step.path).map(|top| (top.to_owned(), Vec::new())));
     }
     let is_object = |value: &String| value.bytes().all(|it| it.is_ascii_hexdigit());
     for reference in &plan.references {
