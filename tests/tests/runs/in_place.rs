@@ -30,6 +30,7 @@ fn changes_are_reviewed_dropped_brought_back_and_kept() {
         r#"mkdir -p d/e swap; for file in a b c d/e/f swap/g .env; do seq 9 > $file; done; ln -s a link; echo .env > .gitignore; save
         said=$(place r 'echo ten >> a; rm b; chmod 700 c; mv d moved; rm -r swap; echo file > swap; ln -sf c link
             mkdir -p new/empty; echo 0 > .env')
+        has "$said" "what you change in this folder"
         has "$said" "hides no secrets"; has "$said" "M a"; has "$said" "D b"; has "$said" "M .env"; test ! -e b
         has "$(nexus run diff r)" +ten; has "$(nexus run list)" "(in place)"
         nexus run drop r; restored; has "$(nexus run list)" dropped

@@ -28,6 +28,8 @@ use crate::sandbox::channel::{Channel, Message};
 use crate::sandbox::supervisor::Supervisor;
 use crate::{clock, control};
 
+const YOUR_EDITS: &str = "what you change in this folder while the command runs counts as the run's, so a drop reverts \
+     it too; `nexus run undo` takes back a drop";
 const START: &str = "start the command";
 /// The number of unprotected paths that are named before a command.
 const PATHS_NAMED: usize = 20;
@@ -49,6 +51,7 @@ impl Session {
 
         let recorder = Recorder::start(&mut run)?;
         announce(&recorder, &confinement);
+        say(YOUR_EDITS);
         if let Some(text) = repository {
             say(&text);
         }
