@@ -92,3 +92,28 @@ fn without_fuse_or_namespaces_the_other_way_is_named() {
         node.key()
     ));
 }
+
+#[test]
+fn a_keep_overwrites_no_commit_of_a_repository_in_which_both_sides_committed() {
+    let home = Home::new();
+    let node = home.start();
+    Desk::with("true").sh(&format!(
+        r#"export NEXUS_URL={} NEXUS_API_KEY={}
+        git='git -c user.name=a -c user.email=a@b -c maintenance.auto=false'
+        on() {{ name=$1; shift; nexus run -q --on nx:/$format --name $name -- sh -ec "$*"; }}
+        for format in files reftable; do
+            nexus write -p /$format/a a
+            on start "git init -qb main --template= --ref-format=$format 2>/dev/null || git init -qb main --template=
+                git add a; $git commit -qm start"
+            nexus run keep start
+            for name in mine agent; do on $name "$git commit -qm $name --allow-empty"; done
+            nexus run keep mine
+            refused "/$format/.git" nexus run keep agent; refused "cannot win" nexus run keep agent --force
+            nexus run keep agent --skip-conflicts
+            same "$(on check 'git fsck >&2; git log --format=%s' | xargs)" "mine start"
+            nexus run drop start mine agent check
+        done"#,
+        node.url(),
+        node.key()
+    ));
+}

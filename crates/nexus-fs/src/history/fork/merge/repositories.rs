@@ -2,6 +2,8 @@
 //!
 //! Git has two places for a reference, and prunes the objects that no reference needs. A merge of the files
 //! could therefore override a branch, or leave it without its objects, although no file has a conflict.
+//! In the reftable format, every change of a reference repacks. In the fork of a run, a reference that both sides
+//! have moved makes the whole repository a conflict too, because keeping a run never overwrites a commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +21,8 @@ use crate::types::FileKind;
 use crate::view::View;
 
 const PACKED: &str = "packed-refs";
+/// The file that names the tables of a repository in the reftable format.
+const TABLES: &str = "reftable/tables.list";
 /// The number of names read from a directory at a time.
 const PAGE: usize = 1_000;
 
@@ -102,8 +106,16 @@ impl Planner<'_, '_> {
         if in_fork == in_target {
             return Ok(None);
         }
-        let fork_repacks = fork_prunes || in_fork.get(PACKED) != before.get(PACKED);
-        let is_contested = fork_repacks && in_target != before
+        let differs = |name: &str| in_fork.get(name) != before.get(name);
+        let fork_repacks = fork_prunes || differs(PACKED) || differs(TABLES);
+        let has_diverged = |name: &String| {
+            let ours = in_target.get(name);
+            differs(name) && ours != before.get(name) && ours != in_fork.get(name)
+        };
+        // The acceptance of a proposal keeps the losing commit on a branch of its own.
+        let is_run = sides.part.record.is_run_fork() && !sides.part.record.is_proposal();
+        let is_contested = is_run && in_fork.keys().chain(before.keys()).any(has_diverged)
+            || fork_repacks && in_target != before
             || in_fork != before
                 && (in_target.get(PACKED) != before.get(PACKED)
                     || lacks_objects((base, old_store), (target, store)).await?);
@@ -126,7 +138,7 @@ fn candidates(changes: &[TreeChange], fork: &str) -> BTreeSet<String> {
 }
 
 fn is_reference(name: &str) -> bool {
-    matches!(name, "HEAD" | PACKED) || name.starts_with("refs/")
+    matches!(name, "HEAD" | PACKED) || name.starts_with("refs/") || name.starts_with("reftable/")
 }
 
 /// Returns whether a name in a git directory is that of a pack or a loose object. Temporary files are neither.
@@ -175,7 +187,7 @@ async fn references(view: View<'_>, git: u64) -> Result<BTreeMap<String, Bytes>>
     while let Some((prefix, directory)) = work.pop() {
         for (name, (ino, is_directory)) in names(view, directory).await? {
             let name = format!("{prefix}{name}");
-            if is_directory && (name == "refs" || is_reference(&name)) {
+            if is_directory && (name == "refs" || name == "reftable" || is_reference(&name)) {
                 work.push((format!("{name}/"), ino));
             } else if is_reference(&name)
                 && !name.ends_with(".lock")
