@@ -182,6 +182,8 @@ steps:
     cli.ok(["workflow", "run", "w", "word=--privileged $(odd)"]);
     assert_eq!(cli.ok(["cat", "/p/a"]), "--privileged $(odd)");
     assert!(!docker.calls().contains("privileged"));
+    let log = node.process().log();
+    assert!(!log.contains("Workspaces/Fork"), "{log}");
 
     let missing = WORKFLOW.replace("tiny:1", "absent");
     enable(&cli, "/p/.nexus/workflows/missing.yaml", &missing);

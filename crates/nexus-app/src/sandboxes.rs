@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use nexus_api::path::is_within;
 use nexus_api::{Remove, StatPath, ZONE_MOUNT, ask, run_forks};
 use nexus_dispatch::ZoneClient;
 use nexus_dispatch::requests::{Bearer, Code, NewSandbox, Ran, SandboxInfo};
@@ -313,12 +314,18 @@ impl Sandbox {
 
     fn context(&self, bearer: Bearer) -> SandboxContext {
         let image = self.settings.provider.split_once(':');
+        let mut fork_places = self.fork_places();
+        // An attempt outside the key's paths would be logged and audited as a refusal.
+        let is_reached = |prefix| is_within(&fork_places[0], prefix);
+        if self.owner.prefix.is_some() && !self.owner.prefixes().any(is_reached) {
+            fork_places.reverse();
+        }
         SandboxContext {
             id: self.id.clone(),
             zone: self.owner.zone.clone(),
             directory: self.settings.directory.clone(),
             image: image.map(|(_, image)| image.to_owned()),
-            fork_places: self.fork_places(),
+            fork_places,
             fork: self.state().fork,
             key: bearer.0,
             ending: self.ending.clone(),
