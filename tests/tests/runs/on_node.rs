@@ -117,3 +117,28 @@ fn a_keep_overwrites_no_commit_of_a_repository_in_which_both_sides_committed() {
         node.key()
     ));
 }
+
+#[test]
+fn a_keep_leaves_a_repository_whole_that_the_run_removed_while_you_committed() {
+    let home = Home::new();
+    let node = home.start();
+    Desk::with("true").sh(&format!(
+        r#"export NEXUS_URL={} NEXUS_API_KEY={}
+        git='git -C repo -c user.name=a -c user.email=a@b -c maintenance.auto=false'
+        on() {{ name=$1; shift; nexus run -q --on nx:/$top --name $name -- sh -ec "$*"; }}
+        init='git init -qb main --template= repo'
+        top=p
+        for removal in 'rm -rf repo' 'rm -rf repo/.git/*' "rm -rf repo/.git; $init"; do
+            top=p$top; nexus write -p /$top/repo/a a
+            on start "$init; $git add a; $git commit -qm start"; nexus run keep start
+            on agent "$removal; echo new > other"
+            on mine "$git commit -qm mine --allow-empty"; nexus run keep mine
+            refused "/$top/repo/.git" nexus run keep agent; refused "cannot win" nexus run keep agent --force
+            nexus run keep agent --skip-conflicts
+            same "$(on check "$git fsck >&2; $git log --format=%s; cat other" | xargs)" "mine start new"
+            nexus run drop start mine agent check
+        done"#,
+        node.url(),
+        node.key()
+    ));
+}

@@ -195,8 +195,9 @@ impl Site {
             {
                 warnings.push(format!(
                     "One side has repacked or pruned the git directory {git} while the other changed a \
-                     reference. Only the strategy `ours` accepts that: the shared tree keeps its \
-                     references, and the proposal's commits get names under `nexus/`. Afterwards, run \
+                     reference, or the proposal has removed it. Only the strategy `ours` accepts that: \
+                     the shared tree keeps its references and, unless the proposal has removed the \
+                     directory, the proposal's commits get names under `nexus/`. Afterwards, run \
                      `git fsck`, and delete such a name if it needs an object that was pruned."
                 ));
             }

@@ -113,6 +113,7 @@ impl Plan {
         };
         let restricted = Box::pin(planner.take_restricted(&mut differences)).await?;
         let databases = planner.take_contested_databases(&mut differences).await?;
+        let in_use = Box::pin(planner.take_removed_repositories(changes, &mut differences)).await?;
         let repositories = Box::pin(planner.take_repacked_repositories(&mut differences)).await?;
         let removed = planner.take_removed_entries(&mut differences).await?;
         planner.names(&differences).await?;
@@ -125,6 +126,9 @@ impl Plan {
         }
         for (path, cause) in databases.into_iter().chain(repositories) {
             planner.conflict_for_target(MergeConflictKind::Content, path, cause);
+        }
+        for (path, cause) in in_use {
+            planner.conflict_for_target(MergeConflictKind::Changed, path, cause);
         }
         for change in of_kind(&differences, TreeChangeKind::Added) {
             planner.tx.caller.check_may_continue()?;

@@ -4,15 +4,17 @@
 //! could therefore override a branch, or leave it without its objects, although no file has a conflict.
 //! In the reftable format, every change of a reference repacks. In the fork of a run, a reference that both sides
 //! have moved makes the whole repository a conflict too, because keeping a run never overwrites a commit.
+//! So does the removal of a git directory in which the target has worked, which would leave only the changed files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use nexus_api::MergeStrategy;
 use nexus_api::path::below;
-use nexus_kernel::Result;
+use nexus_kernel::{Result, Revision};
 
 use super::change::Planner;
-use super::places::DirectoryRef;
+use super::places::{DirectoryRef, name_in_fork, path_in_target};
 use crate::history::diff_tree::{TreeChange, TreeChangeKind};
 use crate::path;
 use crate::records::kind_code;
@@ -27,6 +29,81 @@ const TABLES: &str = "reftable/tables.list";
 const PAGE: usize = 1_000;
 
 impl Planner<'_, '_> {
+    /// Takes out the changes in each git directory that the fork has removed or replaced while the target used
+    /// it. `all` also has the silent changes. Returns the paths in the target, each with the inode of a change.
+    pub(super) async fn take_removed_repositories(
+        &self,
+        all: &[TreeChange],
+        changes: &mut Vec<TreeChange>,
+    ) -> Result<Vec<(String, u64)>> {
+        let mut conflicts = Vec::new();
+        for change in all {
+            let Some((git, base, ino)) = self.lost_directory(change).await? else {
+                continue;
+            };
+            let Some(target) = Box::pin(self.used_repository(base, ino)).await? else {
+                continue;
+            };
+            let is_inside = |it: &TreeChange| {
+                let mut paths = it.old_path.iter().chain([&it.path]);
+                paths.any(|one| path::is_within(one, git))
+            };
+            let is_removal = |it: &TreeChange| it.kind == TreeChangeKind::Removed && is_inside(it);
+            if changes.iter().any(is_removal) {
+                changes.retain(|it| !is_inside(it));
+                conflicts.push((target, change.stat().ino.0));
+            }
+        }
+        Ok(conflicts)
+    }
+
+    /// Returns the path, base and inode of the directory that a change removes, replaces or leaves without `HEAD`.
+    async fn lost_directory<'c>(
+        &self,
+        change: &'c TreeChange,
+    ) -> Result<Option<(&'c str, Revision, u64)>> {
+        let Some(old) = &change.old else {
+            return Ok(None);
+        };
+        let (ino, base) = (old.ino.0, self.sides.history.base_of(old.ino.0));
+        if old.is_dir() {
+            let stays = change.new.as_ref().is_some_and(|new| new.ino == old.ino);
+            return Ok((!stays).then_some((change.path.as_str(), base, ino)));
+        }
+        let (Some(git), None) = (change.path.strip_suffix("/HEAD"), &change.new) else {
+            return Ok(None);
+        };
+        let name = name_in_fork(self.sides, &self.sides.at(base), &change.path, ino).await?;
+        Ok(name.map(|(parent, _)| (git, base, parent)))
+    }
+
+    /// Returns the path in the target of a git directory of the base, if the target has changed its references.
+    /// A changed index or configuration counts too, unless the fork is to win.
+    async fn used_repository(&self, base: Revision, ino: u64) -> Result<Option<String>> {
+        let (base, target) = (self.sides.at(base), self.tx.view());
+        if base.dentry(ino, "HEAD").await?.is_none()
+            || subdirectory(base, ino, "objects").await?.is_none()
+        {
+            return Ok(None);
+        }
+        let Some(ours) = self.sides.counterpart(ino).await? else {
+            return Ok(None);
+        };
+        let Some(path) = path_in_target(self.tx, self.sides, ours).await? else {
+            return Ok(None);
+        };
+        if target.dentry(ours, "HEAD").await?.is_none() {
+            return Ok(None);
+        }
+        let mut is_used = references(base, ino).await? != references(target, ours).await?;
+        if self.strategy_at(&path) != MergeStrategy::Theirs {
+            for name in ["index", "config"] {
+                is_used |= etag(base, ino, name).await? != etag(target, ours, name).await?;
+            }
+        }
+        Ok(is_used.then_some(path))
+    }
+
     /// Finds each git directory that one side has repacked while the other changed a reference. There, the
     /// target keeps its references and objects, and gains the fork's new objects. Returns the paths of the
     /// conflicts in the target, each with its inode in the fork.
@@ -167,6 +244,14 @@ async fn subdirectory(view: View<'_>, parent: u64, name: &str) -> Result<Option<
     let entry = view.dentry(parent, name).await?.map(|it| it.0);
     let directory = entry.filter(|it| it.kind == kind_code(FileKind::Directory));
     Ok(directory.map(|it| it.ino))
+}
+
+async fn etag(view: View<'_>, parent: u64, name: &str) -> Result<Option<Bytes>> {
+    let Some((entry, _)) = view.dentry(parent, name).await? else {
+        return Ok(None);
+    };
+    let inode = view.inode(entry.ino).await?;
+    Ok(inode.map(|it| it.record.etag.clone()))
 }
 
 /// Returns the inode of each name in a directory, and whether it is a directory.
