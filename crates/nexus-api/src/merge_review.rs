@@ -8,7 +8,9 @@ use serde_with::skip_serializing_none;
 use crate::{FileKind, MergeConflict, MergeResolution, MergeStrategy};
 
 crate::outward! {
-    MergeReview { path fork, path into, part entries, path backups }
+    MergeReview { path fork, path into, part entries, path backups, path copied_links,
+        part new_readers, private new_readers }
+    NewReaders { path path }
     MergeEntry { path path, path old_path, name author, part conflicts, path needs, path carries }
 }
 
@@ -128,8 +130,23 @@ pub struct MergeReview {
     pub unresolved: u64,
     /// Backups that the merge leaves unchanged, because it applies the change to the newly saved file.
     pub backups: Vec<String>,
+    /// Files that are hard links in the fork, and become separate copies in the target.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copied_links: Vec<String>,
+    /// The moved or copied entries that more people can read after the merge than could read their originals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub new_readers: Vec<NewReaders>,
     /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
+}
+
+/// An entry that a merge makes readable by more people.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct NewReaders {
+    /// The path in the target. Its directories have the names that they had before the merge.
+    pub path: String,
+    /// The subjects that gain read access, or `everyone with a key`.
+    pub readers: Vec<String>,
 }
 
 /// A file, link or directory that a merge would change, or that has a conflict.

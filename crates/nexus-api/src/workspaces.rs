@@ -14,7 +14,7 @@ use crate::changes::Changed;
 use crate::crossing::{Outward, Parts, Rewriter};
 use crate::files::At;
 use crate::json::{Acknowledged, Number, Rfc3339};
-use crate::merge_review::{MergeReview, ReviewMerge, SelectedEntry};
+use crate::merge_review::{MergeReview, NewReaders, ReviewMerge, SelectedEntry};
 use crate::operation::operations;
 
 operations! { "workspaces":
@@ -55,7 +55,8 @@ fn parts_of_review(review: &mut ReviewMerge) -> Parts<'_> {
 crate::outward! {
     Workspace { path path, name created_by }
     Fork { path path, inside origin_path, name created_by }
-    MergeReport { path fork, path into, part changes, part conflicts, path backups, path copied_links }
+    MergeReport { path fork, path into, part changes, part conflicts, path backups, path copied_links,
+        part new_readers, private new_readers }
     ForkUpdate { path fork, part conflicts, path left_out }
     MergeChange { path path, path old_path }
     MergeConflict { path path }
@@ -277,6 +278,9 @@ pub struct MergeReport {
     /// reverted something that arrived that way, this merge can miss that or bring it back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other_route: bool,
+    /// The moved or copied entries that more people can read after the merge than could read their originals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub new_readers: Vec<NewReaders>,
 }
 
 /// One change that a merge makes in the target.

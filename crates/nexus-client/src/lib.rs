@@ -87,11 +87,11 @@ pub use nexus_api::{
     GrepMatch, Identity, Key, Lease, LineageDirection, LineageEntry, LineageFile, LineagePage,
     LineageSource, LockMode, LockState, LockWaiter, LogPage, MergeChange, MergeConflict,
     MergeOptions, MergeReport, MergeStrategy, MergedWrite, MkdirOptions, MoveOptions, NewKey,
-    NewSnapshot, NewWorkspace, OnConflict, Precondition, PrincipalKind, Rate, ReadableDiff, Record,
-    Replace, RestoreOptions, RetentionLimits, RetentionPolicy, Rights, Snapshot, SpecialFile, Stat,
-    Task, TaskState, Thinning, TreeChange, TreeChangeKind, TreeDiffPage, UndoConflict, UndoEffect,
-    UndoKind, UndoLines, UndoMerged, UndoReport, UnfinishedUpload, Usage, VerifyProgress, Version,
-    VersionAt, Workspace, WriteOptions,
+    NewReaders, NewSnapshot, NewWorkspace, OnConflict, Precondition, PrincipalKind, Rate,
+    ReadableDiff, Record, Replace, RestoreOptions, RetentionLimits, RetentionPolicy, Rights,
+    Snapshot, SpecialFile, Stat, Task, TaskState, Thinning, TreeChange, TreeChangeKind,
+    TreeDiffPage, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoMerged, UndoReport,
+    UnfinishedUpload, Usage, VerifyProgress, Version, VersionAt, Workspace, WriteOptions,
 };
 pub use nexus_kernel::{ByteStream, Durability, Error, Kind, Outcome, Result, Revision, Timestamp};
 pub use nexus_proto::OPEN_AHEAD_MAX;

@@ -127,7 +127,7 @@ conversions! {
     report: MergeReport => api::MergeReport {
         changes: each(report.changes),
         conflicts: each(report.conflicts),
-        ..report.{fork, into, base, merged, revision, applied, backups, copied_links, other_route}
+        ..report.{fork, into, base, merged, revision, applied, backups, copied_links, other_route, new_readers}
     }
 }
 

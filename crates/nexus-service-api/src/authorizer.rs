@@ -143,6 +143,13 @@ pub trait Authorizer: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns the subjects that [`warn_of_new_readers`](Self::warn_of_new_readers) names for `to`
+    /// itself. A merge uses this, because it also reports them before anything has changed.
+    async fn new_readers(&self, from: Target<'_>, to: Target<'_>) -> Result<Vec<String>> {
+        let _ = (from, to);
+        Ok(Vec::new())
+    }
+
     /// Returns whether this authorizer applies the same rules to the files in a [run
     /// fork](crate::RunForkPath) as to their originals. If so, a run does not need rights to its
     /// entire directory, because whatever is hidden there is also hidden in the fork.

@@ -143,3 +143,86 @@ fn installing_or_publishing_a_restricted_skill_warns_and_names_no_hidden_directo
         assert_eq!(has_warned, warns, "{line}: {said}");
     }
 }
+
+/// Returns what a command prints on both streams.
+#[track_caller]
+fn said(cli: &Cli, line: &str) -> String {
+    let output = cli.run(line.split(' '));
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+}
+
+/// Fills `/p` with a restricted directory and two open files.
+fn fill(admin: &Cli) {
+    for name in ["hr/a", "hr/b", "hr/c", "hr/d", "hr/e", "menu", "over"] {
+        ok(admin, &format!("write -p /p/{name} text-of-{name}"));
+    }
+    ok(admin, "restrict /p/hr");
+}
+
+/// Takes four files out of the restricted directory below `top`, and makes changes that open nothing.
+fn work(cli: &Cli, top: &str) {
+    for line in [
+        "mv -p @/hr/a @/new/moved",
+        "cp nx:@/hr/b nx:@/copied",
+        "cp nx:@/hr/c nx:@/over",
+        "ln @/hr/d @/linked",
+        "mv @/hr/e @/hr/renamed",
+        "cp nx:@/hr/b nx:@/hr/old",
+        "cp nx:@/menu nx:@/menu2",
+    ] {
+        ok(cli, &line.replace('@', top));
+    }
+}
+
+const OPENED: [&str; 4] = ["/p/copied", "/p/linked", "/p/new/moved", "/p/over"];
+
+#[track_caller]
+fn assert_warns(cli: &Cli, line: &str) {
+    let said = said(cli, line);
+    for path in OPENED {
+        let warning = format!("makes {path} readable by everyone with a key");
+        assert!(said.contains(&warning), "{line}: {said}");
+    }
+    let count = said.matches(" readable by ").count();
+    assert_eq!(count, OPENED.len(), "{line}: {said}");
+    let is_about_link = |it: &str| it.contains("/p/linked") && it.contains("a separate file");
+    assert!(said.lines().any(is_about_link), "{line}: {said}");
+}
+
+#[test]
+fn a_merge_and_its_dry_run_warn_of_new_readers() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    fill(&admin);
+    ok(&admin, "fork /p /f");
+    work(&admin, "/f");
+    for options in [" --dry-run", " --dry-run --diff", ""] {
+        assert_warns(&admin, &format!("merge /f{options}"));
+    }
+    for path in OPENED {
+        assert!(ok(&bob, &format!("cat {path}")).starts_with("text-of-hr/"));
+    }
+    ok(&admin, "write /f/copied edited");
+    assert!(!said(&admin, "merge /f").contains("readable"));
+}
+
+#[test]
+fn the_review_and_the_acceptance_of_a_proposal_warn_of_new_readers_and_copied_links() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    fill(&admin);
+    let agent = node.cli_with(&ok(&admin, "keys create ann --rights propose"));
+    ok(&admin, "share /p/hr --with ann --as editor");
+    work(&agent, "/p");
+    // The proposal follows this change, which gives it another base.
+    ok(&admin, "write /p/later x");
+    ok(&agent, "cat /p/later");
+    let listed = ok(&admin, "proposals");
+    let id = listed.split(' ').next().unwrap_or_default();
+    for action in ["show", "accept"] {
+        assert_warns(&admin, &format!("proposals {action} {id}"));
+    }
+}

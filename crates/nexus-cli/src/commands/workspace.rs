@@ -381,6 +381,20 @@ fn explanation(kind: &str) -> &'static str {
     }
 }
 
+/// Formats what a merge does beyond its listed changes.
+fn side_effects(copied_links: &[String], new_readers: &[nexus_api::NewReaders]) -> Vec<String> {
+    let copied = copied_links.iter().map(|link| {
+        let path = format::printable(link);
+        format!("copy        {path}: a hard link in the fork, but a separate file in the target")
+    });
+    let opened = new_readers.iter().map(|it| {
+        let path = format::printable(&it.path);
+        let readers = format::printable(&it.readers.join(", "));
+        format!("warning     the merge makes {path} readable by {readers}, unlike its original")
+    });
+    copied.chain(opened).collect()
+}
+
 /// Formats a merge report. `ours` and `theirs` are the options that choose a side, for the hint,
 /// and `can_win` is whether `theirs` would resolve every conflict.
 fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2], can_win: bool) -> String {
@@ -405,12 +419,7 @@ fn whole(report: &MergeReport, style: Style, [ours, theirs]: [&str; 2], can_win:
             "backup      {path}: left unchanged; the newly saved file has the change"
         ));
     }
-    for link in &report.copied_links {
-        let path = format::printable(link);
-        lines.push(format!(
-            "copy        {path}: a hard link in the fork, but a separate file in the target"
-        ));
-    }
+    lines.extend(side_effects(&report.copied_links, &report.new_readers));
     let into = format::printable(&report.into);
     if report.other_route {
         let fork = format::printable(&report.fork);

@@ -66,6 +66,22 @@ function omissions({ entries, total, hidden, next }, more) {
   ];
 }
 
+/** @type {(result: Api["MergeReview"]) => View} */
+function sideEffects({ new_readers: opened = [], copied_links: links = [] }) {
+  return [
+    opened.length > 0 && notice("warn", "More people can read these after the merge than can read their originals."),
+    pathList(
+      "New readers",
+      opened.map(({ path, readers }) => [path, badge(printable(readers.join(", ")), "warn")]),
+    ),
+    links.length > 0 && notice("info", "These hard links become separate files."),
+    pathList(
+      "Hard links",
+      links.map((path) => [path, badge("Copy", "info")]),
+    ),
+  ];
+}
+
 /** @param {Props & {plan: Plan, changed: Set<string>, isLoading: boolean, reload: () => void, more: () => void}} props */
 function PlanView({ source, verb, isReadOnly, merge, head, plan, changed, isLoading, reload, more }) {
   const { result, resolutions } = plan;
@@ -114,6 +130,8 @@ function PlanView({ source, verb, isReadOnly, merge, head, plan, changed, isLoad
     changed.size > 0 &&
       notice("info", `Look again at ${count(changed.size, "file")} with changes since you opened this.`),
     omissions(result, more),
+    // A proposal's own warnings already say this.
+    !plan.proposal && sideEffects(result),
     needed.length > 0 &&
       notice(
         "info",

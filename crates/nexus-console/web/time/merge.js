@@ -17,10 +17,12 @@ async function merge(fork, reviewed) {
   if (!reviewed.only) go(href("files", into));
   const left = backups.length ? ` Left ${count(backups.length, "backup")} unchanged.` : "";
   const copied = links.length ? ` Copied ${count(links.length, "hard link")} as separate files.` : "";
+  const opened = report.new_readers?.length;
+  const readers = opened ? ` More people can now read ${count(opened, "path")}.` : "";
   const route = report.other_route
     ? " Other merges also connect these directories, so a deletion or a revert may have been missed. Compare them."
     : "";
-  const text = `Merged ${count(changes.length, "change")}.${left}${copied}${route}`;
+  const text = `Merged ${count(changes.length, "change")}.${left}${copied}${readers}${route}`;
   reportRevertible(text, revision ? [revision] : [], into);
 }
 

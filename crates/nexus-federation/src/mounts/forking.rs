@@ -361,6 +361,7 @@ impl Site {
             report.conflicts.extend(part.conflicts);
             report.backups.extend(part.backups);
             report.copied_links.extend(part.copied_links);
+            report.new_readers.extend(part.new_readers);
         }
         report.changes.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(report)

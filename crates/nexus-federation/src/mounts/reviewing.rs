@@ -210,6 +210,8 @@ impl Site {
             review.hidden += found.hidden;
             review.unresolved += found.unresolved;
             review.backups.append(&mut found.backups);
+            review.copied_links.append(&mut found.copied_links);
+            review.new_readers.append(&mut found.new_readers);
         }
         review.set_next(skipped);
         Ok(review)
@@ -244,6 +246,7 @@ impl Site {
         if refusal.is_some() {
             review.hidden += std::mem::take(&mut review.total);
             (review.entries, review.backups, review.unresolved) = (Vec::new(), Vec::new(), 0);
+            (review.copied_links, review.new_readers) = (Vec::new(), Vec::new());
         }
         // This call does not pass the subzone's entrance, which takes the first step for a name.
         let entries = review.entries.iter_mut();

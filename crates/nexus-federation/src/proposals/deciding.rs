@@ -16,6 +16,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::git_refs;
 use super::review::{ChangedPath, Decision};
+use super::reviewing::merge_warnings;
 use super::survey::Survey;
 use crate::site::Site;
 
@@ -152,6 +153,7 @@ impl Site {
         let kept = Box::pin(self.keep_displaced(who, &contested, &report)).await;
         self.follow_proposal(id).await;
         let revision = report.revision.map(|revision| revision.0);
+        let of_merge = merge_warnings(&report.new_readers, &report.copied_links);
         let (paths, files) = merged_paths(report);
         let decision = Decision {
             revision,
@@ -161,6 +163,7 @@ impl Site {
         let mut decided = concluded.map_err(Error::outcome_unknown)?;
         decided.proposal.warnings.extend(repacked);
         decided.proposal.warnings.extend(kept);
+        decided.proposal.warnings.extend(of_merge);
         Ok(decided)
     }
 

@@ -5,8 +5,8 @@ use std::ops::Bound;
 
 use nexus_api::path::shown;
 use nexus_api::{
-    AcceptProposal, ListProposals, Proposal, ProposalPage, ProposalReview, ProposalState,
-    ProposalVerdict, ReviewMerge, ReviewProposal, ask,
+    AcceptProposal, ListProposals, NewReaders, Proposal, ProposalPage, ProposalReview,
+    ProposalState, ProposalVerdict, ReviewMerge, ReviewProposal, ask,
 };
 use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -21,6 +21,8 @@ use crate::site::Site;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
+/// The maximum number of paths that the warnings of one kind name.
+const NAMED_MAX: usize = 100;
 /// No token or digest of a merge has this character.
 const MARK: char = '+';
 
@@ -41,6 +43,25 @@ pub(super) fn no_such_proposal(id: &str) -> Error {
 /// Returns what a review that shows a warning appends to its token and its digests.
 fn mark_of(warning: &str) -> String {
     format!("{MARK}{}", &blake3::hash(warning.as_bytes()).to_hex()[..8])
+}
+
+/// Returns the warnings about what a merge does beyond its listed changes, for a review and for an acceptance.
+pub(super) fn merge_warnings(new_readers: &[NewReaders], copied_links: &[String]) -> Vec<String> {
+    let opened = new_readers.iter().map(|it| {
+        let (path, readers) = (&it.path, it.readers.join(", "));
+        format!("The proposal makes {path} readable by {readers}, unlike its original.")
+    });
+    let copied = copied_links
+        .iter()
+        .map(|path| format!("The hard link {path} becomes a separate file in the shared tree."));
+    let mut warnings = Vec::new();
+    for mut kind in [Vec::from_iter(opened), Vec::from_iter(copied)] {
+        let more = kind.len().saturating_sub(NAMED_MAX);
+        kind.truncate(NAMED_MAX);
+        kind.extend((more > 0).then(|| format!("The same applies to {more} more paths.")));
+        warnings.append(&mut kind);
+    }
+    warnings
 }
 
 #[compile_once]
@@ -119,6 +140,8 @@ impl Site {
         let request =
             ask!(ReviewMerge { ..it.{diffs, paths, strategy, resolutions, limit, cursor} });
         let mut review = self.review_page(who, &it.id, request).await?;
+        let of_merge = merge_warnings(&review.new_readers, &review.copied_links);
+        proposal.warnings.extend(of_merge);
         review.token.push_str(&marks);
         for entry in &mut review.entries {
             entry.digest.push_str(&marks);

@@ -47,7 +47,7 @@ messages! {
     MergeConflict = MergeConflict { kind, path, resolved, }
     MergeReport = MergeResponse {
         fork, into, base, merged, revision, applied, changes, conflicts, backups, copied_links,
-        other_route,
+        other_route, new_readers,
     }
     Cursor = Cursor { name, owner, position, created = created_ns, moved = moved_ns, }
     CursorPage = CursorPage { cursors, next, }

@@ -8,8 +8,10 @@ use crate::v1;
 
 messages! {
     MergeReview = MergeReview {
-        fork, into, token, entries, total, hidden, unresolved, backups, next,
+        fork, into, token, entries, total, hidden, unresolved, backups, next, copied_links,
+        new_readers,
     }
+    NewReaders = NewReaders { path, readers, }
     MergeEntry = MergeEntry {
         path, old_path, kind, digest, before, after, metadata, author, conflicts, needs, carries,
         carries_more, diff, notes, not_shown,

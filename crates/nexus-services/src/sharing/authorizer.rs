@@ -346,13 +346,22 @@ impl Authorizer for SharingAuthorizer {
         to: Target<'_>,
         is_directory: bool,
     ) -> Vec<String> {
-        let warnings = async { self.shares()?.new_readers(from, to, is_directory).await };
+        let warnings = async {
+            self.shares()?
+                .warnings_of_new_readers(from, to, is_directory)
+                .await
+        };
         warnings.await.unwrap_or_else(|error| {
             vec![format!(
                 "could not check who can now read {}: {error}",
                 to.path
             )]
         })
+    }
+
+    async fn new_readers(&self, from: Target<'_>, to: Target<'_>) -> Result<Vec<String>> {
+        let found = self.shares()?.new_readers(from, to, false).await?;
+        Ok(found.into_iter().flat_map(|it| it.readers).collect())
     }
 
     fn guards_run_forks(&self) -> bool {

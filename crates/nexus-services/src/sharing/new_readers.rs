@@ -1,5 +1,6 @@
 //! Warnings that a move, a copy, a fork or a hard link makes files readable by more people.
 
+use nexus_api::NewReaders;
 use nexus_kernel::Result;
 use nexus_service_api::Target;
 
@@ -10,12 +11,27 @@ const NAMED_MAX: usize = 10;
 
 impl Shares {
     /// See [`Authorizer::warn_of_new_readers`](nexus_service_api::Authorizer::warn_of_new_readers).
-    pub(super) async fn new_readers(
+    pub(super) async fn warnings_of_new_readers(
         &self,
         from: Target<'_>,
         to: Target<'_>,
         is_directory: bool,
     ) -> Result<Vec<String>> {
+        let found = self.new_readers(from, to, is_directory).await?;
+        let warnings = found.into_iter().map(|NewReaders { path, readers }| {
+            let new = readers.join(", ");
+            format!("{path} can now be read by {new}; use `nexus undo --last` to revert this")
+        });
+        Ok(shortened(warnings.collect()))
+    }
+
+    /// Returns who gains read access to `to`, and to each restricted directory in it.
+    pub(super) async fn new_readers(
+        &self,
+        from: Target<'_>,
+        to: Target<'_>,
+        is_directory: bool,
+    ) -> Result<Vec<NewReaders>> {
         let has_no_roles = self.relation_store.index()?.engine().is_empty();
         if has_no_roles && self.links_to(to.path).is_empty()
             || self.run_forks_on(to.inodes).await?.is_some()
@@ -33,7 +49,7 @@ impl Shares {
                 .await?;
             sources.extend(below.into_iter().filter(|(path, _)| path != from.path));
         }
-        let mut warnings = Vec::new();
+        let mut found = Vec::new();
         for (path, inodes) in sources {
             let below = path
                 .strip_prefix(from.path.trim_end_matches('/'))
@@ -42,13 +58,13 @@ impl Shares {
             let before = self.sharing_with_links(&path, &inodes)?;
             let new = before.new_readers(&self.sharing_with_links(&new_path, to.inodes)?);
             if !new.is_empty() {
-                let new = Vec::from_iter(new).join(", ");
-                warnings.push(format!(
-                    "{new_path} can now be read by {new}; use `nexus undo --last` to revert this"
-                ));
+                found.push(NewReaders {
+                    path: new_path,
+                    readers: Vec::from_iter(new),
+                });
             }
         }
-        Ok(shortened(warnings))
+        Ok(found)
     }
 }
 

@@ -3,7 +3,7 @@
 use nexus_api::{EntryState, MergeEntry, MergeReview, ReviewMerge};
 use nexus_client::Result;
 
-use super::explanation;
+use super::{explanation, side_effects};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{self, printable};
@@ -36,6 +36,7 @@ fn text(page: &MergeReview, style: Style) -> String {
             "backup      {path}: left unchanged; the newly saved file has the change"
         ));
     }
+    lines.extend(side_effects(&page.copied_links, &page.new_readers));
     if page.hidden > 0 {
         let hidden = format::count(page.hidden, "change");
         lines.push(format!(

@@ -6,7 +6,7 @@
 //! merged. A file that has since been moved or [saved](crate::history::identity) on either side is still found.
 //! The whole merge is one atomic commit.
 
-use nexus_api::{Merge, MergeResolution, ask};
+use nexus_api::{Merge, MergeResolution, NewReaders, ask};
 use nexus_kernel::Revision;
 use nexus_tree::Compiled;
 
@@ -32,6 +32,7 @@ mod kept;
 mod names;
 mod needs;
 mod new_entry;
+mod new_readers;
 mod numbers;
 mod originals;
 mod pending;
@@ -83,6 +84,8 @@ pub struct MergeReport {
     /// Whether other merges also connect the fork and the target. If one side has since deleted or
     /// reverted something that arrived that way, this merge can miss that or bring it back.
     pub other_route: bool,
+    /// The moved or copied entries that more people can read after the merge than could read their originals.
+    pub new_readers: Vec<NewReaders>,
 }
 
 /// One change that a merge makes in the target.

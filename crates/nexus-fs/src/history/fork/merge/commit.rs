@@ -14,7 +14,7 @@ use super::rehearsal::{Rehearsal, readable_paths};
 use super::resolutions::{self, Resolutions};
 use super::selection::Selection;
 use super::sides::Sides;
-use super::{MergeOptions, MergeReport, authors, databases, entries};
+use super::{MergeOptions, MergeReport, authors, databases, entries, new_readers};
 use crate::keys;
 use crate::session::Session;
 use crate::steps::{ATTEMPTS_MAX, TORN_MAX};
@@ -126,7 +126,7 @@ impl<'r> Job<'r> {
             Err(_) if tx.is_torn() && attempt < TORN_MAX => return Ok(None),
             planned => planned?,
         };
-        let mut report = self.report(&sides, &mut plan).await?;
+        let mut report = self.report(&tx, &sides, &mut plan).await?;
         let is_decided = report.conflicts.iter().all(|it| it.resolved);
         let is_unchecked = self.options.dry_run && selection.expected.is_none();
         if !is_decided || is_unchecked || selection.is_empty() {
@@ -226,7 +226,9 @@ impl<'r> Job<'r> {
         Selection::of(sides, rehearsal, request.only.as_deref()).await
     }
 
-    async fn report(&self, sides: &Sides<'_>, plan: &mut Plan) -> Result<MergeReport> {
+    async fn report(&self, tx: &Tx<'_>, sides: &Sides<'_>, plan: &mut Plan) -> Result<MergeReport> {
+        let new_readers = Box::pin(new_readers::of(plan, tx, sides)).await?;
+        let copied_links = plan.copied_links();
         let mut report = MergeReport {
             fork: sides.fork_path.clone(),
             into: sides.target.path.clone(),
@@ -237,16 +239,11 @@ impl<'r> Job<'r> {
             changes: std::mem::take(&mut plan.changes),
             conflicts: std::mem::take(&mut plan.conflicts),
             backups: std::mem::take(&mut plan.backups).into_iter().collect(),
-            copied_links: Vec::new(),
+            copied_links,
+            new_readers,
             other_route: Box::pin(sides.has_other_route()).await?,
         };
         report.changes.sort_by(|a, b| a.path.cmp(&b.path));
-        // Only the paths of changes have been checked for visibility.
-        let links = report
-            .changes
-            .iter()
-            .filter_map(|it| plan.links.take(&it.path));
-        report.copied_links = links.collect();
         if self.is_private {
             report.backups = readable_paths(self.session, report.backups).await?;
         }

@@ -170,6 +170,14 @@ impl Plan {
         Ok(())
     }
 
+    /// Returns the changed paths that stand for new hard links of the fork, in order. Only the paths of changes
+    /// have been checked for visibility.
+    pub(super) fn copied_links(&self) -> Vec<String> {
+        let paths = self.changes.iter().map(|it| &it.path);
+        let links: BTreeSet<&String> = paths.filter(|it| self.links.contains(*it)).collect();
+        links.into_iter().cloned().collect()
+    }
+
     pub(super) fn does(&mut self, path: String, act: InPlaceAction) {
         self.in_place_changes.push(InPlaceChange { path, act });
     }

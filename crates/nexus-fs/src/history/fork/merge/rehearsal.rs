@@ -5,6 +5,7 @@
 
 use std::collections::HashSet;
 
+use nexus_api::NewReaders;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_service_api::Action;
 
@@ -12,6 +13,7 @@ use super::MergeOptions;
 use super::commit::{Job, may_be_outdated};
 use super::contents::Texts;
 use super::entries::{self, Entry, digest};
+use super::new_readers;
 use super::pending::changes_since;
 use super::plan::{Plan, Restricted};
 use super::resolutions::check_current;
@@ -29,6 +31,8 @@ pub(super) struct Rehearsal {
     pub entries: Vec<Entry>,
     /// The backups that the caller may read.
     pub backups: Vec<String>,
+    pub copied_links: Vec<String>,
+    pub new_readers: Vec<NewReaders>,
     restricted: Vec<Restricted>,
 }
 
@@ -57,6 +61,7 @@ impl Rehearsal {
         drop(tx);
         let mut rehearsal = done?;
         rehearsal.hide(job.session, sides).await?;
+        rehearsal.drop_hidden_warnings();
         Ok(rehearsal)
     }
 
@@ -69,6 +74,8 @@ impl Rehearsal {
         let mut plan =
             Plan::make(tx, sides, &changes, &options, &job.resolutions, &mut texts).await?;
         check_current(tx, &job.resolutions, &plan.conflicts).await?;
+        let new_readers = Box::pin(new_readers::of(&plan, tx, sides)).await?;
+        let copied_links = plan.copied_links();
         let conflicts = std::mem::take(&mut plan.conflicts);
         let backups = std::mem::take(&mut plan.backups).into_iter().collect();
         let restricted = std::mem::take(&mut plan.restricted);
@@ -77,6 +84,8 @@ impl Rehearsal {
             entries: entries::list(tx, sides, &changes, &causes, &conflicts).await?,
             changes,
             backups,
+            copied_links,
+            new_readers,
             restricted,
         })
     }
@@ -106,6 +115,18 @@ impl Rehearsal {
         }
         self.backups = readable_paths(session, std::mem::take(&mut self.backups)).await?;
         Ok(())
+    }
+
+    fn drop_hidden_warnings(&mut self) {
+        if self.hidden() == 0 {
+            return;
+        }
+        let visible = self.entries.iter().filter(|it| !it.is_hidden);
+        let paths: HashSet<&String> = visible
+            .flat_map(|it| it.old_path().into_iter().chain([&it.path]))
+            .collect();
+        self.copied_links.retain(|it| paths.contains(it));
+        self.new_readers.retain(|it| paths.contains(&it.path));
     }
 
     pub(super) fn visible(&self) -> impl Iterator<Item = &Entry> {

@@ -148,6 +148,8 @@ async fn page(
         hidden: rehearsal.hidden() as u64,
         unresolved: conflicts.filter(|it| !it.resolved).count() as u64,
         backups: rehearsal.backups.clone(),
+        copied_links: rehearsal.copied_links.clone(),
+        new_readers: rehearsal.new_readers.clone(),
         next: None,
     };
     review.set_next(skipped);

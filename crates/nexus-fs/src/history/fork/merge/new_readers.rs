@@ -1,0 +1,158 @@
+//! Finds the entries that a merge makes readable by more people, because the fork has moved, linked or copied
+//! them out of a restricted directory. A copy is known by its lineage.
+
+use std::collections::HashMap;
+
+use nexus_api::NewReaders;
+use nexus_kernel::{Freshness, Result, Scan};
+use nexus_service_api::Target;
+
+use super::apply::{Addition, Destination, Placement};
+use super::in_place::InPlaceAction;
+use super::new_entry::NewEntryKind;
+use super::places::{DirectoryRef, Location};
+use super::plan::Plan;
+use super::sides::Sides;
+use crate::forks::part_of;
+use crate::history::lineage::{DerivedRecord, SourceKind};
+use crate::tx::Tx;
+use crate::{keys, records};
+
+/// The number of a file's latest lineage records that are searched for a copy.
+const RECORDS_MAX: usize = 100;
+/// The number of copies of copies that are followed.
+const COPIES_MAX: usize = 8;
+
+/// A path, and the inodes whose roles apply to it.
+type Place = (String, Vec<u64>);
+
+/// Returns the entries of a plan that gain readers, ordered by path. The plan must not have been applied to `tx`.
+pub(super) async fn of(plan: &Plan, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<Vec<NewReaders>> {
+    let (mut made, mut found) = (HashMap::new(), Vec::new());
+    for placement in &plan.placements {
+        if let Placement::Make { ino, at, .. } = placement {
+            made.insert(*ino, at);
+        }
+    }
+    for placement in &plan.placements {
+        if let Placement::Move { from, to } = placement {
+            let (from, mut to) = (place(tx, from).await?, new_place(tx, &made, to).await?);
+            // The inode keeps the roles that were granted on it.
+            to.1.extend(from.1.last().copied());
+            found.extend(compare(sides, &from, to).await?);
+        }
+    }
+    for Addition { at, made: entry } in &plan.additions {
+        tx.caller.check_may_continue()?;
+        let NewEntryKind::File { source, .. } = &entry.what else {
+            continue;
+        };
+        let path = match at {
+            Destination::Location(at) => at.path(),
+            Destination::Path(path) => path.clone(),
+        };
+        let Some(from) = original(sides, source.ino, plan.links.contains(&path)).await? else {
+            continue;
+        };
+        let to = match at {
+            Destination::Location(at) => new_place(tx, &made, at).await?,
+            Destination::Path(path) => place(tx, path).await?,
+        };
+        found.extend(compare(sides, &from, to).await?);
+    }
+    for change in &plan.in_place_changes {
+        let ino = match &change.act {
+            InPlaceAction::Write { source, .. } => source.ino,
+            InPlaceAction::Replace(entry) => entry.origin,
+            _ => continue,
+        };
+        let is_link = plan.links.contains(&change.path);
+        // An earlier merge may have brought the copy, so later edits of it are not reported.
+        if let Some(from) = original(sides, ino, is_link).await?
+            && has_content_of(sides, ino, &from).await?
+        {
+            let to = place(tx, &change.path).await?;
+            found.extend(compare(sides, &from, to).await?);
+        }
+    }
+    found.sort_by(|a: &NewReaders, b| a.path.cmp(&b.path));
+    Ok(found)
+}
+
+async fn place(tx: &Tx<'_>, path: &str) -> Result<Place> {
+    let chain = tx.resolve(path, false).await?.chain.to_vec();
+    Ok((path.to_owned(), chain))
+}
+
+/// Returns the place of a new name. A directory in `made` has no roles, whatever has its path at present.
+async fn new_place(tx: &Tx<'_>, made: &HashMap<u64, &Location>, at: &Location) -> Result<Place> {
+    let mut directory = &at.directory;
+    while let DirectoryRef::New(ino) = directory.is
+        && let Some(above) = made.get(&ino)
+    {
+        directory = &above.directory;
+    }
+    Ok((at.path(), place(tx, &directory.path).await?.1))
+}
+
+/// Returns the present place of the file that a file of the fork is a copy of or, with `is_link`, a hard link to.
+async fn original(sides: &Sides<'_>, mut ino: u64, is_link: bool) -> Result<Option<Place>> {
+    if is_link && let Some(found) = present_place(sides, ino).await? {
+        return Ok(Some(found));
+    }
+    for _ in 0..COPIES_MAX {
+        let Some(source) = copied_from(sides, ino).await? else {
+            break;
+        };
+        if let Some(found) = present_place(sides, source).await? {
+            return Ok(Some(found));
+        }
+        ino = source;
+    }
+    Ok(None)
+}
+
+/// Returns the place of an inode outside the fork, or of the counterpart of one inside it.
+async fn present_place(sides: &Sides<'_>, ino: u64) -> Result<Option<Place>> {
+    let part = sides.view.tree.part(part_of(ino)).await?;
+    let outside = match part.is_some_and(|it| it.fork() == sides.part.fork()) {
+        true => Box::pin(sides.counterpart(ino)).await?,
+        false => Some(ino),
+    };
+    match outside {
+        Some(ino) => sides.view.path_of(ino).await,
+        None => Ok(None),
+    }
+}
+
+/// Returns the inode that was last copied to a file.
+async fn copied_from(sides: &Sides<'_>, ino: u64) -> Result<Option<u64>> {
+    let scan = Scan::backward(keys::derivations_until(ino, sides.merged), RECORDS_MAX);
+    let store = &sides.view.tree.metastore;
+    for entry in store.scan(scan, Freshness::Linearizable).await?.entries {
+        let derived: DerivedRecord = records::decode(entry.value.bytes)?;
+        for source in derived.sources {
+            if source.ino != 0 && source.source_kind()? == SourceKind::Copy {
+                return Ok(Some(source.ino));
+            }
+        }
+    }
+    Ok(None)
+}
+
+async fn has_content_of(sides: &Sides<'_>, ino: u64, (_, chain): &Place) -> Result<bool> {
+    let Some(original) = chain.last().copied() else {
+        return Ok(false);
+    };
+    let copy = sides.theirs().inode(ino).await?;
+    let both = copy.zip(sides.view.inode(original).await?);
+    Ok(both.is_some_and(|(copy, original)| copy.record.etag == original.record.etag))
+}
+
+async fn compare(sides: &Sides<'_>, from: &Place, to: Place) -> Result<Option<NewReaders>> {
+    let [before, after] = [from, &to].map(|(path, inodes)| Target { path, inodes });
+    let authorizer = &sides.view.tree.authorizer;
+    let readers = authorizer.new_readers(before, after).await?;
+    let path = to.0;
+    Ok((!readers.is_empty()).then_some(NewReaders { path, readers }))
+}
