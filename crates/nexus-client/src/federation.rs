@@ -128,7 +128,7 @@ impl Federation<'_> {
         self.0.call(ListMounts::default()).await
     }
 
-    /// Returns whether a path is the mount point of anything but a subzone.
+    /// Returns whether a path is the mount point of anything but a subzone or its part of a fork.
     ///
     /// # Errors
     ///

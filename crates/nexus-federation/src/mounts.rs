@@ -30,6 +30,7 @@ pub(crate) mod ended;
 pub(crate) mod entrance;
 pub(crate) mod erasure;
 pub(crate) mod feeds;
+mod fork_roles;
 pub(crate) mod forking;
 pub(crate) mod gaps;
 pub(crate) mod globs;

@@ -85,10 +85,7 @@ fn a_merge_refuses_a_move_between_zones_that_would_lose_roles() {
         &admin,
         "write -p /p/a/b/priv/f secret; write /p/a/one 1; write /p/a/plain 2; write -p /p/up/f 3",
     );
-    all(
-        &admin,
-        "share /p/a/one --with bob; restrict /p/up; zones split /p/a",
-    );
+    all(&admin, "share /p/a/one --with bob; zones split /p/a");
     all(
         &admin,
         "fork /p /f; --session s mv /f/a/b /f/b; restrict /p/a/b/priv",
@@ -103,7 +100,10 @@ fn a_merge_refuses_a_move_between_zones_that_would_lose_roles() {
 
     all(&admin, "fork /p /file; mv /file/a/one /file/one");
     refused(&admin, "merge /file", "path: /p/a/one");
-    all(&admin, "fork /p /down; mv /down/up /down/a/up");
+    all(
+        &admin,
+        "fork /p /down; mv /down/up /down/a/up; restrict /p/up",
+    );
     refused(&admin, "merge /down", "path: /p/up");
 
     all(

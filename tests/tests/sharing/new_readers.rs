@@ -3,7 +3,7 @@
 use nexus_tests::{Cli, Home};
 use serde_json::json;
 
-use super::{key, ok};
+use super::{key, ok, refused};
 
 #[track_caller]
 fn warnings(cli: &Cli, line: &str) -> String {
@@ -224,5 +224,47 @@ fn the_review_and_the_acceptance_of_a_proposal_warn_of_new_readers_and_copied_li
     let id = listed.split(' ').next().unwrap_or_default();
     for action in ["show", "accept"] {
         assert_warns(&admin, &format!("proposals {action} {id}"));
+    }
+}
+
+#[test]
+fn a_fork_or_a_proposal_takes_nothing_from_a_restricted_directory_to_another_zone() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    for name in ["hr/a", "hr/b", "hr/d/c", "sub/in/pay/z", "menu", "dir/f"] {
+        ok(&admin, &format!("write -p /x/{name} text-of-{name}"));
+    }
+    let agent = node.cli_with(&ok(&admin, "keys create ann --rights propose"));
+    // The restriction of `/x` holds at both ends of every move.
+    for directory in ["/x", "/x/hr", "/x/sub/in/pay"] {
+        ok(&admin, &format!("restrict {directory}"));
+        ok(&admin, &format!("share {directory} --with ann --as editor"));
+    }
+    ok(&admin, "zones split /x/sub");
+    ok(&admin, "fork /x /f");
+    for (cli, top) in [(&admin, "/f"), (&agent, "/x")] {
+        ok(cli, &"mv @/hr/b @/b".replace('@', top));
+        for line in [
+            "mv @/hr/a @/sub/a",
+            "cp nx:@/hr/a nx:@/sub/a",
+            "mv @/hr/d @/sub/d",
+            "mv @/b @/sub/b",
+            "mv @/sub/in/pay/z @/z",
+            "cp -r nx:@/sub/in nx:@/in",
+        ] {
+            refused(cli, &line.replace('@', top), "who gains read access");
+        }
+        assert_eq!(ok(cli, &format!("ls {top}/sub")), "in/");
+        assert_eq!(ok(cli, &format!("cat {top}/hr/a")), "text-of-hr/a");
+        for line in [
+            "cp nx:@/menu nx:@/sub/copy",
+            "mv @/menu @/sub/menu",
+            "mv @/dir @/renamed",
+            "mv @/renamed @/sub/dir",
+        ] {
+            ok(cli, &line.replace('@', top));
+        }
+        assert_eq!(ok(cli, &format!("cat {top}/sub/dir/f")), "text-of-dir/f");
     }
 }

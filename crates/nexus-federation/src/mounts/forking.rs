@@ -127,6 +127,7 @@ impl Site {
             }
             ForkCall::IsUnchanged(id) => self.is_unchanged(&subfork_path(&id)).await.map(encode),
             ForkCall::LastMerges(id) => self.last_merges(&subfork_path(&id)).await.map(encode),
+            ForkCall::RolesAbove(id) => self.roles_at_subfork(&id).await.map(encode),
             ForkCall::Whole(id) => {
                 let mounts = self.state.mounts.all();
                 let point = mounts.values().find(|it| it.reference == id);

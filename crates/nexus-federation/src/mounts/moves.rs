@@ -120,6 +120,9 @@ impl Site {
             }
             MoveCall::FindInUse(top, id) => self.find_in_use(top, id).await.map(encode),
             MoveCall::HasBarriers(path) => self.has_barriers(&path).await.map(encode),
+            MoveCall::RolesInFork(at, follows) => {
+                self.roles_in_fork(&at, follows).await.map(encode)
+            }
             MoveCall::Reserve(count) => {
                 let mut inos = Vec::new();
                 for _ in 0..count {

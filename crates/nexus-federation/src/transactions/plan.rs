@@ -330,7 +330,15 @@ impl Router {
         sources: &mut Vec<Source>,
         plan: &mut Plan,
     ) -> Result<Vec<String>> {
-        self.read_source(who, &mut sources[0], way, plan).await?;
+        let read = self.read_source(who, &mut sources[0], way, plan).await;
+        // This refusal takes the place of one upon which a client would copy and remove.
+        if sources[0].stat.is_some() {
+            let (site, from) = (self.space.site(), &sources[0].from);
+            let paths = ends.map(|it| (it.zone.as_str(), it.path.as_str()));
+            let checked = site.check_stays_restricted(paths, way == Way::Copy).await;
+            checked.map_err(|error| error.with("path", from))?;
+        }
+        read?;
         let kind = sources[0].stat.as_ref().map(|it| it.kind);
         if kind == Some(FileKind::Directory) {
             // A retry could not tell which of the stored results belongs to which step.

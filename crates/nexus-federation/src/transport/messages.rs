@@ -73,6 +73,8 @@ pub(crate) enum ForkCall {
     Review(Box<SubforkMerge<ReviewMerge>>),
     /// Asks the parent for the fork that has this subfork.
     Whole(String),
+    /// Asks the parent for the roles at the mount point of this subfork.
+    RolesAbove(String),
     /// Asks a subzone whether it, or one of its own, has undone this merge from before its split.
     HasUndone(u64),
     /// Asks a subzone whether this subfork, with its own subforks, certainly has nothing to merge.
@@ -177,6 +179,8 @@ pub(crate) enum MoveCall {
     FindInUse(u64, Option<String>),
     /// Returns whether anything at or below a path, in subzones too, is restricted or has a denial.
     HasBarriers(String),
+    /// Describes the roles on a path in a fork. With `true`, a symbolic link at its end is followed.
+    RolesInFork(String, bool),
     /// Returns this many unused inode numbers.
     Reserve(usize),
     SetRoles(Vec<(u64, Vec<String>)>),

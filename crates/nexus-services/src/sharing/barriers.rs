@@ -31,6 +31,15 @@ impl Shares {
         Ok(!below.is_empty() || self.restricts(&[top])?)
     }
 
+    /// Returns whether anything below an inode is restricted or has a denial.
+    pub async fn has_barriers_inside(&self, top: u64) -> Result<bool> {
+        let Some((top, way)) = self.places.way_to(top).await? else {
+            return Ok(false);
+        };
+        let below = self.barriers_below(&way, self.all_barriers()?).await?;
+        Ok(below.iter().any(|(path, _)| *path != top))
+    }
+
     /// See [`Authorizer::link_crosses_roles`](nexus_service_api::Authorizer::link_crosses_roles).
     /// Below their common ancestor, the path to the link must have no grant, and the path to the
     /// target must have no restriction or denial.

@@ -157,17 +157,23 @@ async fn check_no_roles(client: &Client, entry: &Moved) -> Result<()> {
     if entry.stat.kind == FileKind::Symlink {
         return Ok(());
     }
-    let sharing = match client
-        .call(ask!(GetSharing {
-            path: entry.from.clone()
+    let rules = |origin: bool| {
+        client.call(ask!(GetSharing {
+            path: entry.from.clone(),
+            origin
         }))
-        .await
-    {
+    };
+    let sharing = match rules(false).await {
+        // The path may exist only in the key's proposal.
+        Err(error) if error.kind() == Kind::NotFound => rules(true).await,
+        sharing => sharing,
+    };
+    let sharing = match sharing {
         // A peer does not show its roles.
         Err(error) if error.kind() == Kind::PermissionDenied => return Ok(()),
         sharing => sharing?,
     };
-    if !sharing.has_own_restriction() {
+    if !sharing.has_own_restriction() && sharing.origin_restricted != Some(true) {
         return Ok(());
     }
     Err(Error::unsupported(

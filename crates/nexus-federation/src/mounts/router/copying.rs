@@ -11,6 +11,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, guest};
 
 use super::Router;
+use crate::transactions::LocateZones;
 
 /// The maximum number of entries in a tree that one request copies between zones.
 const ENTRIES_MAX: usize = 100_000;
@@ -50,9 +51,10 @@ impl Router {
     /// Zones share no contents, so a copy between them reads and writes each file.
     pub(super) async fn copy(&self, caller: &Caller, copy: Copy) -> Result<Changed> {
         let who = &caller.context;
-        let mut zones = Vec::new();
+        let (mut zones, mut are_subforks) = (Vec::new(), Vec::new());
         for path in [&copy.from, &copy.to] {
             let located = self.mount_on(who, path, true).await?;
+            are_subforks.extend(located.as_ref().map(|it| it.0.mount.is_subfork()));
             zones.push(located.map(|(point, _)| point.mount.ino));
         }
         if zones[0] == zones[1] {
@@ -76,6 +78,9 @@ impl Router {
             )
             .await?;
         let paths = [copy.from.as_str(), copy.to.as_str()];
+        if !are_subforks.is_empty() && !are_subforks.contains(&false) {
+            self.check_copy_in_fork(caller, paths).await?;
+        }
         let intents = Vec::from_iter(self.before_transfer(who, "copy", paths).await?);
         if source.is_dir() {
             let changed = self.copy_tree(who, &copy, &source).await?;
@@ -99,6 +104,15 @@ impl Router {
         self.after_transfers(who, intents);
         changed.warnings.extend(warning.into_iter().chain(lost));
         Ok(changed)
+    }
+
+    /// Refuses a copy between the zones of a fork that takes files out of a restricted directory.
+    async fn check_copy_in_fork(&self, caller: &Caller, paths: [&str; 2]) -> Result<()> {
+        let wanted = LocateZones(Vec::from(paths.map(|it| (it.to_owned(), true))));
+        let located = self.locate_zones(caller, wanted).await?;
+        let ends = [&located[0], &located[1]].map(|it| (it.zone.as_str(), it.path.as_str()));
+        let checked = self.space.site().check_stays_restricted(ends, true).await;
+        checked.map_err(|error| error.with("path", paths[0]))
     }
 
     /// Returns a warning if more people can read `to`, which need not exist yet, than `from`.

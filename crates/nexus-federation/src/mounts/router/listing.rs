@@ -175,9 +175,12 @@ impl Router {
         }
         let (_, points) = self.space.below(who, path, &At::latest()).await?;
         if request.unchecked {
+            // A FUSE mount asks this, and turns a rename over a border into a copy without sending it.
+            let hides_subforks = request.only == MountFilter::Borders;
             let described = points
                 .into_iter()
                 .filter(|point| point.mount.is_among(request.only))
+                .filter(|point| !(hides_subforks && point.mount.is_subfork()))
                 .map(|point| point.mount.describe(point.path));
             return Ok(described.collect());
         }
