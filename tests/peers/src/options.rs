@@ -131,7 +131,7 @@ pub(crate) enum Work {
 /// A filesystem that the group `work` measures.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ValueEnum)]
 pub(crate) enum Subject {
-    /// nexus mount, which is compared with juicefs.
+    /// nexus mount, which is compared with juicefs and disk.
     Default,
     /// JuiceFS, with appendfsync everysec in Redis.
     Juicefs,
@@ -141,6 +141,8 @@ pub(crate) enum Subject {
     InProcess,
     /// A FUSE filesystem in memory, which shows what FUSE itself costs.
     Memory,
+    /// A folder on the local disk.
+    Disk,
 }
 
 impl fmt::Display for Group {

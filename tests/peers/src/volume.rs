@@ -27,6 +27,7 @@ pub(crate) enum System {
     JuiceFsAlways,
     JuiceFsEverysec,
     Memory,
+    Disk,
 }
 
 impl System {
@@ -38,6 +39,7 @@ impl System {
             Self::JuiceFsAlways => "JuiceFS (`always`)",
             Self::JuiceFsEverysec => "JuiceFS (`everysec`)",
             Self::Memory => "FUSE in memory",
+            Self::Disk => "the local disk",
         }
     }
 }
@@ -65,6 +67,7 @@ enum Servers {
     InProcess(TempDir),
     JuiceFs(JuiceFs),
     Memory(Memory),
+    Disk(TempDir),
 }
 
 impl<'site> Volume<'site> {
@@ -77,6 +80,7 @@ impl<'site> Volume<'site> {
             System::JuiceFsAlways => Servers::JuiceFs(juicefs("always")?),
             System::JuiceFsEverysec => Servers::JuiceFs(juicefs("everysec")?),
             System::Memory => Servers::Memory(Memory::start(site)?),
+            System::Disk => Servers::Disk(site.scratch()?),
         };
         Ok(Self {
             site,
@@ -115,6 +119,10 @@ impl<'site> Volume<'site> {
                 Mount::start(self.site, "nexus-node-mount", command)?
             }
             Servers::Memory(memory) => return memory.mounted(work),
+            Servers::Disk(folder) => {
+                rustix::fs::sync();
+                return work(folder.path());
+            }
             Servers::JuiceFs(volume) => {
                 let minio = volume.minio.as_ref().map(|minio| route(minio.address));
                 let minio = minio.transpose()?;
@@ -142,7 +150,7 @@ impl<'site> Volume<'site> {
         let folder = match &self.servers {
             Servers::Nexus(nexus, _) => nexus.folder(),
             Servers::JuiceFs(volume) => volume.folder(),
-            Servers::InProcess(data) => data.path(),
+            Servers::InProcess(data) | Servers::Disk(data) => data.path(),
             Servers::Memory(_) => return Ok(()),
         };
         rustix::fs::sync();

@@ -19,9 +19,10 @@ use crate::site::Site;
 use crate::volume::{Network, System, Volume};
 use repository::Repository;
 
-/// Each mount of Nexus, with its baseline.
-const PAIRS: [(Subject, Subject); 3] = [
+/// Each mount of Nexus, with a baseline.
+const PAIRS: [(Subject, Subject); 4] = [
     (Subject::Default, Subject::Juicefs),
+    (Subject::Default, Subject::Disk),
     (Subject::Relaxed, Subject::Memory),
     (Subject::InProcess, Subject::Memory),
 ];
@@ -93,7 +94,7 @@ fn compare(report: &mut Report, what: &str, storage: &str, of: impl Fn(Subject) 
         };
         compared.extend([nexus, peer]);
         let name = system(peer).name();
-        if peer == Subject::Memory {
+        if peer != Subject::Juicefs {
             let baseline = format!("{name} {}", Unit::Seconds.show(theirs));
             let ratio = format!("{:.2}x the time", ours / theirs);
             report.row(&label(nexus), &Unit::Seconds.show(ours), &baseline, &ratio);
@@ -116,5 +117,6 @@ fn system(subject: Subject) -> System {
         Subject::Relaxed => System::NexusRelaxed,
         Subject::InProcess => System::NexusInProcess,
         Subject::Memory => System::Memory,
+        Subject::Disk => System::Disk,
     }
 }
