@@ -38,8 +38,8 @@ use reviewing::Review;
 The command sees this folder and your home folder, except for the secrets in your home folder. It
 can change both, but its changes are staged in the run and reach the real files only when you keep
 them. An agent's own login and conversations are saved without a keep. The rest of the machine is
-read-only, and the command gets a private /tmp. The network is open unless you give rules for it, and
-what was sent cannot be undone. The exit status is that of the command.
+read-only, and the command gets a private /tmp. The network is open unless you give rules for it,
+and what was sent cannot be undone. The exit status is that of the command.
 
 Examples:
   nexus run -- claude                        Run an agent on this folder
@@ -74,7 +74,7 @@ pub struct RunCommand {
     #[command(flatten)]
     flags: Box<Flags>,
     /// The program and its arguments
-    #[arg(trailing_var_arg = true, value_name = "COMMAND")]
+    #[arg(trailing_var_arg = true, value_name = "COMMAND", help_heading = None)]
     command: Vec<OsString>,
 }
 
@@ -134,7 +134,7 @@ enum Action {
         #[command(flatten)]
         flags: Box<Flags>,
         /// The program and its arguments
-        #[arg(trailing_var_arg = true, required = true, value_name = "COMMAND")]
+        #[arg(trailing_var_arg = true, required = true, value_name = "COMMAND", help_heading = None)]
         command: Vec<OsString>,
     },
     /// List a run's points: the states saved after each command that changed something
