@@ -22,7 +22,7 @@ mod kafka;
 mod tls;
 mod workflows;
 
-const LOOPBACK: (&str, &str) = ("NEXUS_OUTBOUND_HOSTS", "127.0.0.1");
+pub(crate) const LOOPBACK: (&str, &str) = ("NEXUS_OUTBOUND_HOSTS", "127.0.0.1");
 
 /// An HTTP server that records each request and responds with status 200.
 pub(crate) struct Receiver {
@@ -458,9 +458,9 @@ esac"#;
     assert!(ok(&cli, "hooks list").contains("the hook timed out"));
 }
 
-/// `cargo xtask plugins` builds the node with the engine.
+/// The sample implements only the world `plugin`, as the plugins for earlier releases do.
 #[test]
-fn a_plugin_has_a_say_and_cannot_bring_the_node_down_where_it_is_built_in() {
+fn a_plugin_has_a_say_and_cannot_bring_the_node_down() {
     let home = Home::new();
     let node = home.start();
     let cli = node.cli();
@@ -472,9 +472,6 @@ fn a_plugin_has_a_say_and_cannot_bring_the_node_down_where_it_is_built_in() {
         ["write", "/guard/plugin.yaml"],
         include_bytes!("../../crates/nexus-driver-wasm/samples/plugin.yaml"),
     );
-    if ok(&cli, "cat /__sys__/features/driver-wasm") == "false" {
-        return refused(&cli, "plugins enable /guard", "driver-wasm");
-    }
     ok(&cli, "plugins enable /guard");
     node.kill();
     let node = home.start();

@@ -124,7 +124,6 @@ fn a_typo_gets_a_suggestion_whether_or_not_a_node_answers() {
     assert_usage_error(&output, "could not look for a plugin's command");
 }
 
-/// `cargo xtask plugins` builds the node with the engine.
 #[test]
 fn a_plugin_has_a_say_in_which_commands_exist() {
     let home = Home::new();
@@ -141,9 +140,6 @@ fn a_plugin_has_a_say_in_which_commands_exist() {
             let path = format!("/{name}/{file}");
             cli.ok_with_input(["write", "-p", path.as_str()], text.as_bytes());
         }
-    }
-    if ok(&cli, "cat /__sys__/features/driver-wasm") == "false" {
-        return refused(&cli, "say /a", "unrecognized subcommand");
     }
     ok(&cli, "write /a text");
     ok(&cli, "plugins enable /one");

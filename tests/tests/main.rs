@@ -46,6 +46,7 @@ mod names;
 mod observing;
 mod pages;
 mod people;
+mod plugins;
 mod proposal_advice;
 mod proposal_outcomes;
 mod proposal_refusals;

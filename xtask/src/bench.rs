@@ -36,6 +36,9 @@ pub(crate) fn run(global: Options, arguments: &[String]) -> Result<()> {
     if group.is_none_or(|group| group.contains("run")) {
         Setup::start(tools::QUICK_AGENTS, global)?.finish()?;
     }
+    if group.is_none_or(|group| group.contains("plugins")) {
+        crate::plugins::install_and_build(global)?;
+    }
     let only = group.map(|_| "--only".to_owned());
     command("target/release/nexus-bench", only.iter().chain(arguments))?;
     if arguments == ["permissions"] {

@@ -31,6 +31,7 @@ const FULL_ONLY: &[&str] = &[
     "nexus-driver-redis",
     "nexus-driver-s3",
     "nexus-driver-tiered",
+    "nexus-driver-wasm",
     "nexus-nemesis",
     "nexus-peers",
     "nexus-s3",
@@ -42,7 +43,7 @@ const FULL_ONLY: &[&str] = &[
 pub(crate) enum Build {
     /// The node has its default features.
     Default,
-    /// The node has every driver and protocol, except for WebAssembly plugins.
+    /// The node has every driver and protocol.
     Full,
 }
 

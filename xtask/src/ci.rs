@@ -1,5 +1,4 @@
-//! The `ci` command, which runs every check that a change must pass, and the plugin tests that it
-//! leaves out.
+//! The `ci` command, which runs every check that a change must pass.
 
 use anyhow::Result;
 
@@ -8,7 +7,7 @@ use crate::groups::{Group, tools_of};
 use crate::runner::Plan;
 use crate::setup::tools::LINTERS;
 use crate::setup::{self, Setup};
-use crate::shell::{BY_CLIPPY, Cargo, Steps, run, run_quietly};
+use crate::shell::{Cargo, Steps, run, run_quietly};
 use crate::workspace::Workspace;
 use crate::{Options, tidy};
 
@@ -51,24 +50,4 @@ fn package(cargo: Cargo, workspace: &Workspace) -> Result<()> {
     let packages = String::from_iter(published.map(|it| format!(" -p {}", it.name)));
     let command = format!("package --no-verify --allow-dirty --exclude-lockfile{packages}");
     run_quietly("cargo", cargo.words(&command))
-}
-
-/// Runs the WebAssembly plugin tests. `ci` omits them because wasmtime takes minutes to build.
-pub(crate) fn plugins(cargo: Cargo) -> Result<()> {
-    let mut steps = Steps::default();
-    let with_engine = format!(
-        "-p nexus-tests -p nexus-node -p nexus-cli --features nexus-node/driver-wasm --test main {BY_CLIPPY}"
-    );
-    steps.step("engine", || {
-        cargo.run(&format!(
-            "test -p nexus-driver-wasm --features engine {BY_CLIPPY}"
-        ))
-    });
-    steps.step("build", || {
-        cargo.run(&format!("build --bins {with_engine}"))
-    });
-    steps.step("node", || {
-        cargo.run(&format!("test {with_engine} a_plugin_has_a_say"))
-    });
-    steps.finish()
 }

@@ -54,7 +54,7 @@ impl Target {
             Self::Windows => vec![MINGW],
             Self::Amd64 | Self::Arm64 => vec![ZIG, BINUTILS],
         };
-        tools.extend((!has_library(&self.triple())).then_some(RUST_SOURCE));
+        tools.extend(library_source(&self.triple()));
         tools
     }
 
@@ -66,10 +66,9 @@ impl Target {
             Profile::Release => ("--release --config profile.release.lto='thin'", "release"),
         };
         let task = format!("rustc -p nexus-cli --bin nexus {options}");
-        let program = root().join(FOLDER).join(&triple).join(folder).join("nexus");
         let (program, is_static) = if self == Self::Windows {
-            compile(cargo, "cargo", &task, &triple, &[])?;
-            let program = program.with_extension("exe");
+            let built = compile(cargo, "cargo", &task, &triple, &[])?;
+            let program = built.join(folder).join("nexus.exe");
             let headers = output(
                 "x86_64-w64-mingw32-objdump",
                 ["-p".as_ref(), program.as_os_str()],
@@ -82,7 +81,8 @@ impl Target {
                 true => &[],
                 false => &["--", "-Clink-self-contained=no"],
             };
-            compile(cargo, "cargo-zigbuild", &task, &triple, link)?;
+            let built = compile(cargo, "cargo-zigbuild", &task, &triple, link)?;
+            let program = built.join(folder).join("nexus");
             let headers = output("readelf", ["-d".as_ref(), program.as_os_str()])?;
             (program, !headers.contains("NEEDED"))
         };
@@ -96,8 +96,12 @@ impl Target {
 }
 
 pub(crate) fn tools_for_macos() -> Vec<Tool> {
-    let source = (!has_library(MACOS)).then_some(RUST_SOURCE);
-    [ZIG].into_iter().chain(source).collect()
+    [ZIG].into_iter().chain(library_source(MACOS)).collect()
+}
+
+/// Returns the source of the standard library, if that must be built for a target.
+pub(crate) fn library_source(triple: &str) -> Option<Tool> {
+    (!has_library(triple)).then_some(RUST_SOURCE)
 }
 
 /// Type-checks both programs for macOS. Linking them needs Apple's frameworks.
@@ -109,6 +113,7 @@ pub(crate) fn check_macos(cargo: Cargo) -> Result<()> {
         MACOS,
         &[],
     )
+    .map(drop)
 }
 
 /// Returns whether rustup has installed the standard library for a target.
@@ -118,8 +123,14 @@ fn has_library(triple: &str) -> bool {
 }
 
 /// Runs a task of cargo. Without rustup's target, it builds the standard library too, which is an
-/// unstable feature.
-fn compile(cargo: Cargo, program: &str, task: &str, triple: &str, last: &[&str]) -> Result<()> {
+/// unstable feature. Returns the target's folder.
+pub(crate) fn compile(
+    cargo: Cargo,
+    program: &str,
+    task: &str,
+    triple: &str,
+    last: &[&str],
+) -> Result<PathBuf> {
     let tools = setup::folder();
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut words = vec![format!(
@@ -132,9 +143,13 @@ fn compile(cargo: Cargo, program: &str, task: &str, triple: &str, last: &[&str])
         let source = tools.join("rust-src/lib/rustlib/src/rust/library");
         words.push("RUSTC_BOOTSTRAP=1".to_owned());
         words.push(format!("__CARGO_TESTS_ONLY_SRC_ROOT={}", source.display()));
-        task += " -Zbuild-std";
+        task += match triple.starts_with("wasm32") {
+            true => " -Zbuild-std=std,panic_abort",
+            false => " -Zbuild-std",
+        };
     }
     let command = [program].into_iter().chain(cargo.words(&task));
     words.extend(command.chain(last.iter().copied()).map(str::to_owned));
-    run("env", words)
+    run("env", words)?;
+    Ok(root().join(FOLDER).join(triple))
 }

@@ -23,6 +23,8 @@ pub(crate) enum Group {
     Deployments,
     /// Buckets, databases, brokers, file servers, sign-in and search models
     Services,
+    /// The WebAssembly engine, and plugins that are built from source
+    Plugins,
     /// The Python and TypeScript packages, S3 clients and generated clients
     Clients,
     /// The console in Chromium
@@ -52,7 +54,7 @@ impl Group {
             Self::Core => 6,
             Self::Clusters | Self::Services => 4,
             Self::Mounts | Self::Programs | Self::Browser => 3,
-            Self::Deployments | Self::Clients => 2,
+            Self::Deployments | Self::Plugins | Self::Clients => 2,
         })
     }
 
@@ -66,8 +68,9 @@ impl Group {
         }
     }
 
-    pub(crate) fn tools(self) -> &'static [Tool] {
-        match self {
+    pub(crate) fn tools(self) -> Vec<Tool> {
+        let tools = match self {
+            Self::Plugins => return crate::plugins::tools(),
             Self::Core | Self::Mounts => tools::PREREQUISITES,
             Self::Programs => tools::FOR_PROGRAMS,
             Self::Clusters => tools::FOR_CLUSTERS,
@@ -75,7 +78,8 @@ impl Group {
             Self::Services => tools::FOR_SERVICES,
             Self::Clients => tools::FOR_CLIENTS,
             Self::Browser => tools::FOR_BROWSER,
-        }
+        };
+        tools.to_vec()
     }
 
     /// Returns the invocations of nextest that run the group.
@@ -108,7 +112,7 @@ pub(crate) struct Pass {
 /// Returns the tools of all these groups.
 pub(crate) fn tools_of(groups: &[Group]) -> Vec<Tool> {
     let tools = groups.iter().flat_map(|group| group.tools());
-    tools::PREREQUISITES.iter().chain(tools).copied().collect()
+    tools::PREREQUISITES.iter().copied().chain(tools).collect()
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ mod groups;
 mod nemesis;
 mod nextest;
 mod platforms;
+mod plugins;
 mod privileges;
 mod promises;
 mod relations;
@@ -184,7 +185,7 @@ enum Command {
         /// Try only the rows whose first cell contains one of these texts.
         items: Vec<String>,
     },
-    /// Run the tests of WebAssembly plugins, whose engine `ci` does not build.
+    /// Build the example plugins into target/plugins.
     Plugins,
     /// Run a cluster of real nodes, each in its own network namespace, until Ctrl-C. Needs root, ip and nft.
     #[command(disable_help_flag = true)]
@@ -256,7 +257,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Sim { seeds } => subset::simulation(options, &seeds),
         Command::Wide { times } => subset::wide(options, times),
         Command::Limits { program, items } => subset::limits(options, program, &items),
-        Command::Plugins => ci::plugins(cargo),
+        Command::Plugins => plugins::install_and_build(options),
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Balance { arguments } => nemesis::run(cargo, "balance", &arguments),

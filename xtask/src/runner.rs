@@ -13,7 +13,7 @@ use crate::select::Selection;
 use crate::setup::Setup;
 use crate::shell::{Cargo, Steps};
 use crate::workspace::Workspace;
-use crate::{Options, sources};
+use crate::{Options, plugins, sources};
 
 /// The environment variable that sets how many tests nextest runs at once.
 const TEST_THREADS: &str = "NEXTEST_TEST_THREADS";
@@ -77,6 +77,9 @@ impl Plan<'_> {
                     setup = Setup::start(&tools_of(&groups), options)?;
                 }
                 steps.step("setup", || setup.finish());
+            }
+            if groups.contains(&Group::Plugins) {
+                steps.step("plugins build", || plugins::build(runner.cargo()));
             }
             for &group in &groups {
                 runner.run_group(group, steps)?;

@@ -1,6 +1,7 @@
 //! Requests that manage hooks and plugins. A hook is a user's handler that is called before or
 //! after an operation.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
@@ -28,8 +29,12 @@ operations! { "hooks":
     DisablePlugin => PluginInfo:
         "disable_plugin", Delete "/api/v2/plugins/{name}", "Plugins/Disable", for_admins [Zone; Stays];
     CallPlugin => PluginOutput:
-        "call_plugin", Post "/api/v2/plugins/{name}/call", "Plugins/Call", reading [Zone; Stays];
+        "call_plugin", Post "/api/v2/plugins/{name}/call", "Plugins/Call", reading [Zone, never_retry; Stays];
 }
+
+/// The start of the program name under which the changes of a plugin's command are logged.
+#[doc(hidden)]
+pub const PLUGIN_PROGRAM: &str = "plugin:";
 
 /// When a hook is called.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -159,6 +164,14 @@ pub struct PluginInfo {
     pub commands: Vec<String>,
     /// Why the plugin is not working, if it is not.
     pub problem: Option<String>,
+    /// The plugin's workflow steps, in the same form as its commands.
+    pub steps: Vec<String>,
+    /// The directories in which the plugin may change files.
+    pub write: Vec<String>,
+    /// The hosts that the plugin may call.
+    pub hosts: Vec<String>,
+    /// The plugin's settings. Only administrators see them.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// The output of a plugin command.
@@ -166,6 +179,8 @@ pub struct PluginInfo {
 pub struct PluginOutput {
     /// The text that the command printed.
     pub text: String,
+    /// The files that the command wrote or removed.
+    pub changed: Vec<String>,
 }
 
 /// Add a hook that calls a URL or a program before or after operations.
@@ -240,6 +255,16 @@ pub struct EnablePlugin {
     pub directory: String,
     /// The public id of the API key whose rights the plugin gets. Defaults to your key.
     pub key_id: Option<String>,
+    /// The directories in which the plugin may change files. By default there are none.
+    #[serde(default)]
+    pub write: Vec<String>,
+    /// The hosts that the plugin may call, each as `HOST` or `HOST:PORT`. By default there are none.
+    #[serde(default)]
+    pub hosts: Vec<String>,
+    /// The values of the plugin's settings. The value of a secret setting is the name of a stored
+    /// credential.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
 }
 
 /// List the enabled plugins.
@@ -257,7 +282,7 @@ pub struct DisablePlugin {
     pub name: String,
 }
 
-/// Run a plugin command. It can read only files that both you and the plugin may read.
+/// Run a plugin command. It can use only files that both you and the plugin may use.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -76,6 +76,15 @@ impl Policy {
         }
     }
 
+    /// Forbids retries of a request that a reader may send, but that can have effects.
+    #[must_use]
+    pub const fn never_retry(self) -> Self {
+        Self {
+            retry: Retry::Never,
+            ..self
+        }
+    }
+
     /// Allows the request to be retried with an idempotency key.
     #[must_use]
     pub const fn retry_with_key(self) -> Self {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use nexus_api::path::{below, parent};
 use nexus_api::quoting::literal_glob;
 use nexus_fs::{At, FeedQuery, Session};
@@ -12,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::context::{ZoneContext, read_entry};
 use crate::tree::{Point, Question};
-use crate::{workflows, yaml};
+use crate::{plugins, workflows, yaml};
 
 #[compile_once]
 impl ZoneContext {
@@ -37,6 +39,9 @@ impl ZoneContext {
                 .await?
                 .into(),
             Question::Fingerprint => json!(files.fingerprint(path).await?),
+            Question::Read(wanted) => STANDARD
+                .encode(plugins::read_here(files, path, wanted).await?)
+                .into(),
             Question::Text => json!(yaml::text_of(files, path).await?),
             Question::Workflows => workflows::files_in(files, path).await?.into(),
             Question::Revision => files.revision().await?.0.into(),

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use crate::Automation;
 use crate::context::{Owner, decode};
 use crate::exporters::Exporter;
-use crate::hooks::PLUGINS;
+use crate::plugins::Installed;
 use crate::webhooks::Webhook;
 use crate::workflows::EnabledRecord;
 
@@ -20,7 +20,7 @@ const OWNED: [Service; 4] = [
     EnabledRecord::SERVICE,
     Webhook::SERVICE,
     Exporter::SERVICE,
-    PLUGINS,
+    Installed::SERVICE,
 ];
 
 #[derive(Deserialize)]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_api::{AddHook, HookFailure, HookTime};
+use nexus_api::AddHook;
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::ZoneContext;
+use crate::hook_rule::{Rule, TIMEOUT};
+use crate::plugins::{Installed, Plugins};
 use crate::relay::Relay;
 use crate::sealing::open_register;
 use crate::signing::Secret;
@@ -23,31 +25,16 @@ use crate::subscription::taken;
 
 mod endpoint;
 mod inherited;
-mod plugin_files;
 mod plugins;
 mod shared;
 mod table;
 
 use endpoint::Endpoint;
 use inherited::InheritedHooks;
-pub(crate) use inherited::from_base64;
-use plugins::Installed;
 pub(crate) use shared::{check_target, is_url};
 use table::{Hook, Table, Target};
 
 const HOOKS_MAX: usize = 100;
-const TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Specifies when a hook is called, and its order, timeout and failure policy.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-struct Rule {
-    when: HookTime,
-    actions: Vec<String>,
-    paths: Vec<String>,
-    order: i32,
-    timeout: Duration,
-    on_failure: HookFailure,
-}
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct HookRegistration {
@@ -66,8 +53,6 @@ fn entrance_of(files: &Session) -> Option<u64> {
     files.context().principal.guest().map(|it| it.directory)
 }
 
-pub(crate) const PLUGINS: Service = plugins::Installed::SERVICE;
-
 impl Registered for HookRegistration {
     const SERVICE: Service = Service {
         name: "hooks",
@@ -84,7 +69,7 @@ pub struct Hooks {
     installed: Register<Installed>,
     inherited: Register<InheritedHooks>,
     relay: Relay,
-    plugins: Mutex<plugins::Loaded>,
+    plugins: Plugins,
     table: Arc<Table>,
     after_task: Mutex<Option<AbortOnDropHandle<()>>>,
     /// Held from the change of a stored registration until the hook table reflects that change.
@@ -99,7 +84,7 @@ impl Hooks {
             .problems_of(&self.added, |it| it.endpoint.secret())
     }
 
-    pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
+    pub(crate) async fn open(context: &Arc<ZoneContext>, plugins: Plugins) -> Result<Self> {
         let (settings, (table, after_task)) = (context.zone.settings(), Table::new(&context.means));
         let hooks = Self {
             context: Arc::clone(context),
@@ -110,7 +95,7 @@ impl Hooks {
             installed: Register::open(&*settings).await?,
             inherited: Register::open(&*settings).await?,
             relay: context.sites().relay.clone(),
-            plugins: Mutex::default(),
+            plugins,
             table,
             after_task: Mutex::new(Some(AbortOnDropHandle::new(tokio::spawn(after_task)))),
             changing: tokio::sync::Mutex::default(),
@@ -160,6 +145,7 @@ impl Hooks {
             drop(after_task.await);
         }
         self.table.close();
+        self.plugins.stop_all().await;
     }
 
     fn hook(&self, name: &str, added: &HookRegistration) -> Result<Arc<Hook>> {
@@ -274,6 +260,14 @@ impl Hooks {
             return Err(Error::not_found(
                 "there is no such hook; see `nexus hooks list`",
             ));
+        }
+        if let Some((plugin, _)) = name
+            .split_once('/')
+            .filter(|it| self.installed.get(it.0).is_some())
+        {
+            return Err(Error::invalid(format!(
+                "the hook belongs to a plugin; use `nexus plugins disable {plugin}`"
+            )));
         }
         let hook = self.hook(name, &*self.added.find(name)?)?;
         self.added.remove(files.context(), name).await?;

@@ -28,8 +28,10 @@ mod context;
 mod departures;
 mod event;
 mod exporters;
+mod hook_rule;
 mod hooks;
 mod mounts;
+mod plugins;
 mod position;
 mod proposals;
 mod relay;
@@ -86,7 +88,8 @@ impl Automation {
         let context = Arc::new(context);
         let sites = Arc::new(sites::Sites::open(&context).await?);
         context.means.sites.get_or_init(|| sites);
-        let (workflows, mut approvals) = (Workflows::open(&context).await?, None);
+        let plugins = plugins::Plugins::default();
+        let (workflows, mut approvals) = (Workflows::open(&context, plugins.clone()).await?, None);
         if context.name == nexus_api::ROOT_ZONE {
             let steps = workflows::OutwardSteps::of(&workflows);
             approvals = Some(Approvals::open(&context, steps).await?);
@@ -96,7 +99,7 @@ impl Automation {
             approvals,
             webhooks: Webhooks::open(&context).await?,
             exporters: Exporters::open(&context).await?,
-            hooks: Hooks::open(&context).await?,
+            hooks: Hooks::open(&context, plugins).await?,
         })
     }
 

@@ -3,8 +3,12 @@
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -58,6 +62,23 @@ impl Relay {
             Error::unavailable("the other zones cannot be reached; use a node that serves them")
         })
     }
+}
+
+pub(crate) fn unreadable() -> Error {
+    Error::unsupported(
+        "a message about hooks cannot be read; run the same version of Nexus on all members",
+    )
+}
+
+pub(crate) fn parse<T: DeserializeOwned>(message: Value) -> Result<T> {
+    serde_json::from_value(message).map_err(|_| unreadable())
+}
+
+pub(crate) fn from_base64(text: &str) -> Result<Bytes> {
+    STANDARD
+        .decode(text)
+        .map(Bytes::from)
+        .map_err(|_| unreadable())
 }
 
 /// A [`HookCall`](nexus_service_api::HookCall) with the paths and names of the subzone that sends it.

@@ -27,6 +27,8 @@ pub(crate) enum Question {
     IsBeingWritten,
     /// The [`Fingerprint`](nexus_fs::Fingerprint) of a file or a tree.
     Fingerprint,
+    /// What a plugin reads, in base64.
+    Read(Wanted),
     /// The text and the etag of a definition.
     Text,
     /// The relative paths of the workflow files in a directory.
@@ -48,6 +50,19 @@ pub(crate) enum Question {
         follower: String,
         after: u64,
     },
+}
+
+/// What a plugin reads of a path.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Wanted {
+    /// Only the check that the path may be read, whether or not it exists.
+    Permission,
+    AtMost(u64),
+    Whole,
+    /// The whole content at this time.
+    WholeAt(i64),
+    /// The names in a directory, as JSON.
+    Names,
 }
 
 /// A mount point, with its path relative to the directory that was asked about.
@@ -129,6 +144,17 @@ impl ZoneContext {
         if !was_mounted && !self.is_mounted(files, path).await? {
             return self.answer(files, path, at, question).await;
         }
+        self.inspect(files, path, at, question).await
+    }
+
+    /// Asks through the dispatcher, which also leads into the caller's proposal.
+    pub(crate) async fn inspect(
+        &self,
+        files: &Session,
+        path: &str,
+        at: At,
+        question: Question,
+    ) -> Result<Value> {
         let request = Inspect {
             path: path.to_owned(),
             at: at.to_string().into(),

@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{ZoneContext, administers};
 use crate::mounts::{self, Scope};
+use crate::plugins::Plugins;
 use crate::tree::{Question, parsed};
 
 mod actions;
@@ -38,6 +39,7 @@ mod ledger;
 mod mcp;
 mod names;
 mod parameters;
+mod plugin;
 mod posts;
 mod purged;
 mod queue;
@@ -74,6 +76,7 @@ pub struct Workflows {
     pub(crate) context: Arc<ZoneContext>,
     catalog: Arc<Catalog>,
     engine: Arc<EngineHandle>,
+    plugins: Plugins,
     /// The task that deletes executions whose history was removed by retention.
     expiring: parking_lot::Mutex<Option<AbortOnDropHandle<()>>>,
     /// Held while a workflow is being enabled or disabled.
@@ -82,11 +85,12 @@ pub struct Workflows {
 
 #[compile_once]
 impl Workflows {
-    pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
+    pub(crate) async fn open(context: &Arc<ZoneContext>, plugins: Plugins) -> Result<Self> {
         Ok(Self {
             context: Arc::clone(context),
             catalog: Arc::new(Catalog::open(context).await?),
             engine: Arc::new(EngineHandle::new()),
+            plugins,
             expiring: parking_lot::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
         })
@@ -98,6 +102,7 @@ impl Workflows {
             context,
             catalog,
             sandbox,
+            plugins: self.plugins.clone(),
             large_bodies: parking_lot::Mutex::default(),
         });
         let expiring =
@@ -223,10 +228,14 @@ impl Workflows {
             self.context.vault.reveal(name)?;
         }
         for step in step::with_inner(&workflow.source.steps) {
-            match step.action {
+            match &step.action {
                 step::Action::Run(_) => {
                     crate::sites::check_not_confined(&self.context, "`run` steps")?;
                     self.catalog.check_commands(&workflow.directory)?;
+                }
+                step::Action::Plugin(it) => {
+                    crate::sites::check_not_confined(&self.context, "plugins")?;
+                    self.plugins.with_step(files, &it.name, &it.step).await?;
                 }
                 step::Action::Model(_) if is_local => drop(actions::model(&self.context)?),
                 _ => {}

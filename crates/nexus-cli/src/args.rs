@@ -8,9 +8,9 @@ use crate::commands::{
     agents, archive, audit, cluster, completions, conflicts, console, context, copy, credentials,
     cursors, delegate, deleted, diff, edit, grep, history, hooks, keys, lineage, links, list, lock,
     log, maintenance, mcp, memories, metadata, models, mount, mount_store, names, passages,
-    playbooks, profile, proposals, quotas, read, records, refusals, relations, restore, retention,
-    runs, search, sessions, sharing, skills, snapshot, sql, subscriptions, trajectories, undo,
-    uploads, users, watch, workflow, workspace, write, zone,
+    playbooks, plugins, profile, proposals, quotas, read, records, refusals, relations, restore,
+    retention, runs, search, sessions, sharing, skills, snapshot, sql, subscriptions, trajectories,
+    undo, uploads, users, watch, workflow, workspace, write, zone,
 };
 use crate::connection::Connection;
 
@@ -184,9 +184,9 @@ commands! {
     /// Manage hooks, which are called before or after operations
     #[command(alias = "hook")]
     Hooks(hooks::Hooks),
-    /// Manage WebAssembly plugins, which provide hooks and commands
+    /// Manage WebAssembly plugins, which provide hooks, commands and workflow steps
     #[command(alias = "plugin")]
-    Plugins(hooks::Plugins),
+    Plugins(plugins::Plugins),
     /// Manage cursors, which store a consumer's position in the change feed
     #[command(alias = "cursor")]
     Cursors(cursors::Cursors),

@@ -41,6 +41,7 @@ pub(crate) mod mount_store;
 pub(crate) mod names;
 pub(crate) mod passages;
 pub(crate) mod playbooks;
+pub(crate) mod plugins;
 pub(crate) mod profile;
 pub(crate) mod proposals;
 pub(crate) mod quotas;

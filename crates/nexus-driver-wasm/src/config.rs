@@ -1,10 +1,13 @@
 //! The resource limits for plugins, and the Wasmtime configuration that enforces them.
 
+use std::time::Duration;
+
 use wasmtime::{Config, Enabled, PoolingAllocationConfig, StoreLimits, StoreLimitsBuilder};
 
 pub(crate) const COMPONENT_BYTES_MAX: usize = 32 << 20;
-/// The maximum size of a plugin's result, and of a path that it passes to `read`.
+/// The maximum size of a plugin's result, of the arguments of a host function, and of an HTTP response.
 pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
+pub(crate) const FETCH_WITHIN: Duration = Duration::from_secs(30);
 /// The maximum number of concurrent calls. Further calls wait.
 pub(crate) const CALLS_MAX: u32 = 32;
 /// The limit for one plugin, so that a plugin that hangs leaves capacity for others.
@@ -35,7 +38,8 @@ pub(crate) fn engine() -> Config {
         .table_elements(TABLE_ELEMENTS_MAX)
         .linear_memory_keep_resident(RESIDENT_BYTES)
         .table_keep_resident(RESIDENT_BYTES)
-        .pagemap_scan(Enabled::No);
+        // A plugin in Rust has a stack of 1 MiB, of which a call touches a few pages.
+        .pagemap_scan(Enabled::Auto);
     let mut config = Config::new();
     config
         .allocation_strategy(pool)

@@ -1,25 +1,30 @@
-//! Compiles WebAssembly plugins and calls their hooks and commands.
+//! Compiles WebAssembly plugins and calls their exports.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
-use nexus_service_api::{HookCall, Plugin, PluginEngine, PluginFiles, Verdict};
+use nexus_service_api::{HookCall, Plugin, PluginEngine, PluginHost, Verdict};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use wasmtime::component::{Component, HasSelf, Linker};
+use wasmtime::component::{Component, ComponentNamedList, HasSelf, Lift, Linker, Lower};
 use wasmtime::{Store, UpdateDeadline};
 
 use crate::call_slots::CallSlots;
 use crate::config::{self, ANSWER_BYTES_MAX, CALLS_OF_ONE_PLUGIN_MAX, COMPONENT_BYTES_MAX};
-use crate::error::{no_engine, no_plugin, short, trapped};
+use crate::error::{no_component, no_engine, no_plugin, refused, trapped};
 use crate::world::{self, Host, PluginPre};
+
+/// How a core module begins, which is what a compiler makes unless it is asked for a component.
+const MODULE_HEADER: &[u8] = b"\0asm\x01\0\0\0";
+/// The exports that the world `extended-plugin` adds.
+const EXTENSIONS: [&str; 3] = ["step", "start", "stop"];
 
 /// Loads plugins from WebAssembly components, in binary or WAT text format.
 ///
 /// At most 32 calls run concurrently, and at most 8 for one plugin; further calls wait. The engine
 /// sets no timeout, so the caller must apply its own. A call keeps its slot while it reads a file,
-/// so [`PluginFiles`] must not wait for another plugin call.
+/// so [`PluginHost`] must not wait for another plugin call.
 pub struct Engine {
     engine: wasmtime::Engine,
     call_slots: Arc<CallSlots>,
@@ -49,11 +54,18 @@ impl PluginEngine for Engine {
                  information";
             return Err(Error::invalid(why).with("size", component.len()));
         }
+        if component.starts_with(MODULE_HEADER) {
+            return Err(no_component());
+        }
         let engine = self.engine.clone();
         let compiling = tokio::task::spawn_blocking(move || compile(&engine, &component));
         let compiled = compiling.await.unwrap_or_else(|panic| Err(panic.into()));
+        let ready = compiled.map_err(|why| no_plugin(&why))?;
+        let component = ready.instance_pre().component();
+        let is_exported = |name| component.get_export_index(None, name).is_some();
         Ok(Arc::new(Compiled {
-            ready: compiled.map_err(|why| no_plugin(&why))?,
+            is_extended: EXTENSIONS.into_iter().all(is_exported),
+            ready,
             own_slots: Semaphore::new(CALLS_OF_ONE_PLUGIN_MAX as usize),
             call_slots: self.call_slots.clone(),
         }))
@@ -71,19 +83,20 @@ fn compile(engine: &wasmtime::Engine, bytes: &[u8]) -> wasmtime::Result<PluginPr
 
 struct Compiled {
     ready: PluginPre<Host>,
+    is_extended: bool,
     own_slots: Semaphore,
     call_slots: Arc<CallSlots>,
 }
 
-/// One running instance. `store` is declared first, so that it frees its place in the pool before
-/// the permits let the next call start.
-struct Instance<'a> {
+/// The place of one running instance. `store` is declared first, so that it frees its place in the
+/// pool before the permits let the next call start.
+struct Slot<'a> {
     store: Store<Host>,
     _permits: [SemaphorePermit<'a>; 2],
 }
 
 impl Compiled {
-    async fn instance(&self, files: Arc<dyn PluginFiles>) -> Result<(Instance<'_>, world::Plugin)> {
+    async fn slot(&self, node: Arc<dyn PluginHost>) -> Slot<'_> {
         let own_slot = self
             .own_slots
             .acquire()
@@ -91,7 +104,7 @@ impl Compiled {
             .expect("the semaphore is never closed");
         let turn = self.call_slots.take().await;
         let limits = config::limits();
-        let mut store = Store::new(self.ready.engine(), Host { files, limits });
+        let mut store = Store::new(self.ready.engine(), Host { node, limits });
         store.limiter(|host| &mut host.limits);
         store.set_hostcall_fuel(ANSWER_BYTES_MAX);
         store.set_epoch_deadline(1);
@@ -101,32 +114,75 @@ impl Compiled {
             let pause = Box::pin(tokio::task::yield_now());
             Ok(UpdateDeadline::YieldCustom(1, pause))
         });
-        let mut instance = Instance {
+        Slot {
             store,
             _permits: [own_slot, turn],
+        }
+    }
+
+    /// Calls an export that returns a value or an error message. It is found by its name, because the
+    /// generated bindings would require the exports that only the extended world has.
+    async fn call<Arguments, T>(
+        &self,
+        name: &str,
+        arguments: Arguments,
+        node: Arc<dyn PluginHost>,
+    ) -> Result<T>
+    where
+        Arguments: ComponentNamedList + Lower + Send + Sync,
+        (Result<T, String>,): ComponentNamedList + Lift + Send + Sync + 'static,
+    {
+        let store = &mut self.slot(node).await.store;
+        let answer = async {
+            let instance = self
+                .ready
+                .instance_pre()
+                .instantiate_async(&mut *store)
+                .await?;
+            let export = instance.get_typed_func::<_, (Result<T, String>,)>(&mut *store, name)?;
+            export.call_async(store, arguments).await
         };
-        let exports = self.ready.instantiate_async(&mut instance.store).await;
-        Ok((instance, exports.map_err(|why| trapped(&why))?))
+        let (answer,) = answer.await.map_err(|why| trapped(&why))?;
+        answer.map_err(refused)
     }
 }
 
 #[async_trait]
 impl Plugin for Compiled {
-    async fn hook(&self, call: &HookCall, files: Arc<dyn PluginFiles>) -> Result<Verdict> {
-        let (mut instance, exports) = self.instance(files).await?;
-        let verdict = exports.call_hook(&mut instance.store, &call.into()).await;
-        verdict.map(Verdict::from).map_err(|why| trapped(&why))
+    async fn hook(&self, call: &HookCall, host: Arc<dyn PluginHost>) -> Result<Verdict> {
+        let store = &mut self.slot(host).await.store;
+        let verdict = async {
+            let exports = self.ready.instantiate_async(&mut *store).await?;
+            exports.call_hook(store, &call.into()).await
+        };
+        verdict
+            .await
+            .map(Verdict::from)
+            .map_err(|why| trapped(&why))
     }
 
     async fn command(
         &self,
         name: &str,
         arguments: &[String],
-        files: Arc<dyn PluginFiles>,
+        host: Arc<dyn PluginHost>,
     ) -> Result<String> {
-        let (mut instance, exports) = self.instance(files).await?;
-        let running = exports.call_command(&mut instance.store, name, arguments);
-        let answer = running.await.map_err(|why| trapped(&why))?;
-        answer.map_err(|words| Error::invalid(short(&words)))
+        self.call("command", (name, arguments), host).await
+    }
+
+    fn is_extended(&self) -> bool {
+        self.is_extended
+    }
+
+    async fn step(&self, name: &str, input: &str, host: Arc<dyn PluginHost>) -> Result<String> {
+        self.call("step", (name, input), host).await
+    }
+
+    async fn start(&self, host: Arc<dyn PluginHost>) -> Result<()> {
+        self.call("start", (), host).await
+    }
+
+    async fn stop(&self, host: Arc<dyn PluginHost>) -> Result<()> {
+        self.call("stop", (), host).await
     }
 }

@@ -4,6 +4,11 @@ use nexus_kernel::Error;
 
 const WORDS_CHARS_MAX: usize = 1000;
 
+/// The reason with which a plugin has ended its call.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Failed(pub(crate) String);
+
 /// Truncates a string whose length the plugin controls.
 pub(crate) fn short(text: &str) -> String {
     text.chars().take(WORDS_CHARS_MAX).collect()
@@ -25,7 +30,21 @@ pub(crate) fn no_plugin(cause: &wasmtime::Error) -> Error {
     caused(Error::invalid(why), cause)
 }
 
+pub(crate) fn no_component() -> Error {
+    Error::invalid(
+        "invalid plugin: the file is a WebAssembly module, not a component; in Rust, set \
+         `linker = \"wasm-component-ld\"` under [target.wasm32-unknown-unknown] in .cargo/config.toml",
+    )
+}
+
+pub(crate) fn refused(words: String) -> Error {
+    Error::invalid(short(&words))
+}
+
 pub(crate) fn trapped(cause: &wasmtime::Error) -> Error {
+    if let Some(reason) = cause.downcast_ref::<Failed>() {
+        return Error::unavailable(format!("the plugin failed: {reason}"));
+    }
     let why = "the plugin crashed, or exceeded its limit of 64 MiB of memory or 16 MiB of output; \
          fix or disable the plugin";
     caused(Error::unavailable(why), cause)

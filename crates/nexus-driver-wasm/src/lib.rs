@@ -1,4 +1,4 @@
-//! Runs Nexus plugins with Wasmtime. A plugin is a WebAssembly component that implements the world
+//! Runs Nexus plugins with Wasmtime. A plugin is a WebAssembly component that implements a world
 //! in `plugin.wit`. The crate is empty without the feature `engine`. This crate is meant for users
 //! who embed Nexus.
 #![cfg(feature = "engine")]

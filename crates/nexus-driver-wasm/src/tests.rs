@@ -126,10 +126,10 @@ async fn stacks_and_tables_are_bounded() {
 
 #[tokio::test]
 async fn an_unknown_import_traps_when_it_is_called() {
-    let plugin = guard(&[(r#"(import "read""#, r#"(import "fetch""#)]).await;
+    let plugin = guard(&[(r#"(import "read""#, r#"(import "dial""#)]).await;
     assert_eq!(write(&plugin, "hello").await.unwrap(), Verdict::Allow);
     let called = run(&plugin, "cat", "/a.txt").await;
-    assert_fails(called, Kind::Unavailable, "unknown import: `fetch`");
+    assert_fails(called, Kind::Unavailable, "unknown import: `dial`");
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use nexus_api::PLUGIN_PROGRAM;
 use nexus_fs::{Ino, Session, Zone};
 use nexus_kernel::{Error, Mount, Result, VfsRouter};
 use nexus_macros::compile_once;
@@ -446,8 +447,11 @@ pub fn session(zone: &Zone, context: Context) -> Session {
     // The other steps come this way when they cross a mount.
     let run = context.session.as_deref();
     let is_step = run.is_some_and(|run| run.starts_with("workflow:"));
+    // So do the changes of a plugin's command, which a link must not lead out of its grant.
+    let program = context.program.as_deref();
+    let is_plugin = program.is_some_and(|it| it.starts_with(PLUGIN_PROGRAM));
     let files = zone.session(context);
-    if is_command || is_step {
+    if is_command || is_step || is_plugin {
         files.distrusting_links()
     } else {
         files

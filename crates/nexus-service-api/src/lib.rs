@@ -61,7 +61,9 @@ pub use keys::{
 pub use models::{Embedder, LanguageModel, Reranker};
 pub use outbound::{Brokers, HttpAnswer, HttpClient, HttpRequest, Message, Topic};
 pub use places::{Place, Places, RunForkPath};
-pub use plugins::{HookCall, Plugin, PluginEngine, PluginFiles, Verdict};
+#[doc(hidden)]
+pub use plugins::PluginHost as PluginFiles;
+pub use plugins::{HookCall, Plugin, PluginEngine, PluginHost, Verdict};
 pub use prefixes::{join_prefixes, split_prefixes};
 #[doc(hidden)]
 pub use provider::VerifiedIdentity as Vouched;

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
+
+use crate::outbound::{HttpAnswer, HttpRequest};
 
 /// The description of an operation that a hook receives, before or after the operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +55,7 @@ pub trait PluginEngine: Send + Sync + 'static {
 #[async_trait]
 pub trait Plugin: Send + Sync + 'static {
     /// Calls the plugin's hook.
-    async fn hook(&self, call: &HookCall, files: Arc<dyn PluginFiles>) -> Result<Verdict>;
+    async fn hook(&self, call: &HookCall, host: Arc<dyn PluginHost>) -> Result<Verdict>;
 
     /// Runs one of the plugin's commands and returns its output. If the plugin rejects the command,
     /// the call fails with `InvalidArgument` and the plugin's message.
@@ -61,13 +63,62 @@ pub trait Plugin: Send + Sync + 'static {
         &self,
         name: &str,
         arguments: &[String],
-        files: Arc<dyn PluginFiles>,
+        host: Arc<dyn PluginHost>,
     ) -> Result<String>;
+
+    /// Returns whether the plugin implements the following methods. Otherwise they are not called.
+    fn is_extended(&self) -> bool {
+        false
+    }
+
+    /// Performs one of the plugin's workflow steps. The input and the result are JSON.
+    async fn step(&self, _name: &str, _input: &str, _host: Arc<dyn PluginHost>) -> Result<String> {
+        Err(Error::unsupported("the plugin provides no workflow steps"))
+    }
+
+    /// Tells the plugin that it starts. Until this succeeds, the plugin gets no other call.
+    async fn start(&self, _host: Arc<dyn PluginHost>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Tells the plugin that it stops.
+    async fn stop(&self, _host: Arc<dyn PluginHost>) -> Result<()> {
+        Ok(())
+    }
 }
 
-/// Read access to files, which is the only capability that a plugin has.
+/// All that a plugin can do during one call. The default methods refuse.
 #[async_trait]
-pub trait PluginFiles: Send + Sync + 'static {
+pub trait PluginHost: Send + Sync + 'static {
     /// Returns the content of a file.
     async fn read(&self, path: &str) -> Result<Bytes>;
+
+    /// Returns the names in a directory. The name of a subdirectory ends in `/`.
+    async fn read_dir(&self, _path: &str) -> Result<Vec<String>> {
+        Err(not_offered("list directories"))
+    }
+
+    /// Creates or replaces a file once the call has succeeded.
+    async fn write(&self, _path: &str, _content: Bytes) -> Result<()> {
+        Err(not_offered("write files"))
+    }
+
+    /// Removes a file once the call has succeeded.
+    async fn remove(&self, _path: &str) -> Result<()> {
+        Err(not_offered("remove files"))
+    }
+
+    /// Sends an HTTP request.
+    async fn fetch(&self, _request: HttpRequest) -> Result<HttpAnswer> {
+        Err(not_offered("send requests"))
+    }
+
+    /// Returns the value of one of the plugin's settings.
+    fn setting(&self, _name: &str) -> Result<String> {
+        Err(not_offered("have settings"))
+    }
+}
+
+fn not_offered(what: &str) -> Error {
+    Error::unsupported(format!("this program does not let plugins {what}"))
 }

@@ -1,4 +1,4 @@
-//! Benchmarks workflows, schedules and webhooks, with the underlying writes as the baseline.
+//! Benchmarks workflows, schedules, webhooks and plugins, with the underlying writes as the baseline.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
-use nexus_api::{CreateWebhook, EnableWorkflow, ask};
+use nexus_api::{CreateWebhook, EnablePlugin, EnableWorkflow, ask};
 use nexus_automation::{Automation, Counts, Ground, Means};
 use nexus_fs::{Session, WriteOptions};
 use nexus_service_api::{
@@ -78,10 +78,11 @@ impl Automated {
         let files = zone
             .zone
             .session(Context::new(Arc::new(keys.authenticate(&secret).await?)));
-        let (heard, means) = (
+        let (heard, mut means) = (
             receiver.0.subscribe(),
             Means::new(Arc::new(receiver), clock, entropy),
         );
+        means.plugins = Some(Arc::new(nexus_driver_wasm::Engine::new()?));
         let (counts, vault) = (
             Arc::clone(&means.counts),
             Arc::new(Vault::open(parts, MasterKeys::default()).await?),
@@ -113,6 +114,24 @@ impl Automated {
         self.automation
             .workflows
             .enable(&self.files, ask!(EnableWorkflow { path }))
+            .await?;
+        Ok(())
+    }
+
+    /// Enables an example that `cargo xtask plugins` has built.
+    async fn enable_plugin(&self, name: &str) -> Result<()> {
+        for file in std::fs::read_dir(format!("target/plugins/{name}"))? {
+            let file = file?;
+            let path = format!("/plugin/{}", file.file_name().display());
+            let content = std::fs::read(file.path())?.into();
+            self.files.write(&path, content, options()).await?;
+        }
+        let enable = ask!(EnablePlugin {
+            directory: "/plugin".into()
+        });
+        self.automation
+            .hooks
+            .enable_plugin(&self.files, enable)
             .await?;
         Ok(())
     }
@@ -206,30 +225,62 @@ async fn runs(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
+/// Returns the rates of writes without and with `set_up`, from the pair with the median ratio.
+async fn write_rates(
+    writers: usize,
+    each: usize,
+    directory: fn(usize) -> usize,
+    set_up: impl AsyncFn(&Automated) -> Result<()>,
+) -> Result<[f64; 2]> {
+    let mut pairs = Vec::new();
+    for turn in 0..9 {
+        let mut rates = [0.0; 2];
+        for is_set_up in [turn % 2, 1 - turn % 2] {
+            let it = Automated::new().await?;
+            if is_set_up == 1 {
+                set_up(&it).await?;
+            }
+            rates[is_set_up] = it.write(writers, each, directory).await;
+            it.automation.close().await;
+        }
+        pairs.push(rates);
+    }
+    pairs.sort_by(|a, b| (a[1] / a[0]).total_cmp(&(b[1] / b[0])));
+    Ok(pairs[pairs.len() / 2])
+}
+
+pub(crate) async fn hook(report: &mut Report) -> Result<()> {
+    for (writers, each) in [(1, 2_000), (64, 200)] {
+        let enable = async |it: &Automated| it.enable_plugin("no-secrets").await;
+        let [without, with] = write_rates(writers, each, |number| number % 100, enable).await?;
+        report.row(
+            format!("time of a durable write by {writers} with the hook of no-secrets"),
+            time(Duration::from_secs_f64(1.0 / with)),
+            format!("no hook {}", time(Duration::from_secs_f64(1.0 / without))),
+            Some(without / with),
+            "<= 1.2",
+            without / with <= 1.2,
+        );
+    }
+    Ok(())
+}
+
 async fn writers(report: &mut Report) -> Result<()> {
     let elsewhere: fn(usize) -> usize = |number| 100 + number % 100;
     for (what, directory) in [("none", elsewhere), ("one", |number| number % 100)] {
         for (writers, each) in [(1, 2_000), (64, 200)] {
-            let mut pairs = Vec::new();
-            for turn in 0..9 {
-                let mut rates = [0.0; 2];
-                for is_heard in [turn % 2, 1 - turn % 2] {
-                    let it = Automated::new().await?;
-                    for name in (0..100 * is_heard).map(|number| number.to_string()) {
-                        let ask = ask!(CreateWebhook {
-                            paths: vec![format!("/{name}/**")],
-                            name,
-                            url: "http://receiver/".into()
-                        });
-                        it.automation.webhooks.create(&it.files, ask).await?;
-                    }
-                    rates[is_heard] = it.write(writers, each, directory).await;
-                    it.automation.close().await;
+            let create = async |it: &Automated| {
+                for name in (0..100).map(|number| number.to_string()) {
+                    let ask = ask!(CreateWebhook {
+                        paths: vec![format!("/{name}/**")],
+                        name,
+                        url: "http://receiver/".into()
+                    });
+                    it.automation.webhooks.create(&it.files, ask).await?;
                 }
-                pairs.push(rates);
-            }
-            pairs.sort_by(|a, b| (a[1] / a[0]).total_cmp(&(b[1] / b[0])));
-            let [without, with] = pairs[pairs.len() / 2];
+                Ok(())
+            };
+            let [without, with] = write_rates(writers, each, directory, create).await?;
             let what = format!(
                 "durable writes by {writers} beside 100 webhooks, each write for {what} of them"
             );

@@ -54,7 +54,7 @@ struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
     /// start, diff, undo, fork, stores, records, permissions, revocations, zones, federation,
     /// cluster, cluster-zones,
-    /// cluster-snapshot, database, knowledge, automation, mount, run.
+    /// cluster-snapshot, database, knowledge, automation, plugins, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start`, `diff`, `undo`, `knowledge` and `run`; also the number of `revocations`.
@@ -197,6 +197,9 @@ async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
     }
     if wanted("knowledge") {
         knowledge::run(report, args.files, args.locomo.as_deref(), &args.rows).await?;
+    }
+    if wanted("plugins") {
+        automation::hook(report).await?;
     }
     if wanted("automation") {
         automation::run(report).await?;

@@ -263,7 +263,7 @@ export abstract class Operations {
   async enablePlugin(args: t.EnablePlugin, options?: CallOptions): Promise<t.PluginInfo> { return this.transport.json(request(["POST","plugins","never","body"], args, options)); }
   /** Disable a plugin. */
   async disablePlugin(args: { name: string }, options?: CallOptions): Promise<t.PluginInfo> { return this.transport.json(request(["DELETE","plugins/{name}","never"], args, options)); }
-  /** Run a plugin command. It can read only files that both you and the plugin may read. */
+  /** Run a plugin command. It can use only files that both you and the plugin may use. */
   async callPlugin(args: { name: string } & { arguments?: string[]; command: string }, options?: CallOptions): Promise<t.PluginOutput> { return this.transport.json(request(["POST","plugins/{name}/call","never","body"], args, options)); }
   /** List what is wrong with the zone. */
   async listProblems(args: { check?: boolean } = {}, options?: CallOptions): Promise<t.HealthProblem[]> { return this.transport.json(request(["GET","problems","always"], args, options)); }
@@ -356,7 +356,7 @@ export abstract class Operations {
   /** Revoke the role that a subject was granted on a file or directory. */
   async unshare(args: { path: string; with: string }, options?: CallOptions): Promise<t.Sharing> { return this.transport.json(request(["DELETE","shares","never"], args, options)); }
   /** Show who has which role on a file or directory, and where each role was granted. */
-  async who(args: { path: string }, options?: CallOptions): Promise<t.Sharing> { return this.transport.json(request(["GET","shares","always"], args, options)); }
+  async who(args: { origin?: boolean; path: string }, options?: CallOptions): Promise<t.Sharing> { return this.transport.json(request(["GET","shares","always"], args, options)); }
   /** Grant a role on a file or directory, replacing the subject's existing role there. */
   async share(args: t.Share, options?: CallOptions): Promise<t.Sharing> { return this.transport.json(request(["POST","shares","never","body"], args, options)); }
   /** Restrict a directory, so that it is visible only to administrators and to those it is shared with. */

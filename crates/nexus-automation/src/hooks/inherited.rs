@@ -5,18 +5,17 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, HookCall, Service, Verdict, guest};
 use nexus_services::register::Registered;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::Hooks;
 use super::table::{ACTIONS, Hook, Target};
-use super::{Hooks, Rule};
-use crate::relay::{HookRelay, Relay, SentCall};
+use crate::hook_rule::Rule;
+use crate::relay::{HookRelay, Relay, SentCall, from_base64, parse, unreadable};
 use crate::sites::check_not_confined;
 
 const ROW: &str = "parent";
@@ -106,23 +105,6 @@ impl SentVerdict {
             Self::Rewrite(content) => Verdict::Rewrite(from_base64(&content)?),
         })
     }
-}
-
-fn unreadable() -> Error {
-    Error::unsupported(
-        "a message about hooks cannot be read; run the same version of Nexus on all members",
-    )
-}
-
-pub(super) fn parse<T: DeserializeOwned>(message: Value) -> Result<T> {
-    serde_json::from_value(message).map_err(|_| unreadable())
-}
-
-pub(crate) fn from_base64(text: &str) -> Result<Bytes> {
-    STANDARD
-        .decode(text)
-        .map(Bytes::from)
-        .map_err(|_| unreadable())
 }
 
 /// Returns what a path of a zone is called where that zone is mounted at `top`.

@@ -12,11 +12,13 @@ use nexus_services::register::{Registered, check_label};
 use serde_json::{Value, json};
 
 use super::endpoint::{Endpoint, program};
-use super::inherited::{SentVerdict, parse};
+use super::inherited::SentVerdict;
 use super::table::is_read;
-use super::{HOOKS_MAX, HookRegistration, Hooks, Rule, too_many};
+use super::{HOOKS_MAX, HookRegistration, Hooks, too_many};
 use crate::context::{ZoneContext, encode};
+use crate::hook_rule::Rule;
 use crate::relay::SentCall;
+use crate::relay::parse;
 use crate::sites::definition::{Approval, Definition};
 use crate::sites::{Job, Performed, digest_of, name_beside, without_login};
 

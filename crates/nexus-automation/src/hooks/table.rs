@@ -16,11 +16,12 @@ use nexus_service_api::{HookCall, Verdict};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
+use super::HookRegistration;
 use super::endpoint::Endpoint;
 use super::inherited::{Inherited, Origin, within};
-use super::plugins::LoadedPlugin;
-use super::{HookRegistration, Rule};
 use crate::context::{Counts, Dependencies, ZoneContext, truncated_to};
+use crate::hook_rule::Rule;
+use crate::plugins::{IN_A_HOOK, LoadedPlugin};
 use crate::relay::Relay;
 use crate::sandbox_forks::Refusals;
 use crate::yaml::unknown;
@@ -34,12 +35,6 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// failures.
 const AFTER_CALLS_MAX: usize = 10_000;
 const REASON_BYTES_MAX: usize = 500;
-
-tokio::task_local! {
-    /// Set while a hook runs. A plugin's own reads do not trigger hooks, because the plugin would
-    /// call itself recursively.
-    pub(super) static IN_A_HOOK: ();
-}
 
 pub(super) fn is_read(action: &str) -> bool {
     matches!(action, READ | BULK_READ)

@@ -14,8 +14,8 @@ use serde_json::json;
 use super::definition::Definition;
 use super::{Addressed, ApprovalRequest, ToRoot};
 use crate::Post;
-use crate::hooks::from_base64;
 use crate::relay::SiteRelay;
+use crate::relay::from_base64;
 use crate::subscription::{Status, SubscriptionSpec};
 use crate::tree::parsed;
 

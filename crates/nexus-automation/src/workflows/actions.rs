@@ -99,6 +99,7 @@ impl<'a> Attempt<'a> {
                 Action::Http(http) => self.http(http, step.timeout).await,
                 Action::Mcp(mcp) => self.mcp(mcp, step.timeout).await,
                 Action::Model(ask) => self.ask_model(ask, step.timeout).await,
+                Action::Plugin(plugin) => self.plugin(plugin).await,
                 Action::Run(run) => self.run(run, step.timeout).await,
             }
         });
@@ -230,7 +231,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Makes a change in this zone or, if it meets a mount, through the router. Returns the new etag.
-    async fn change(
+    pub(super) async fn change(
         &self,
         paths: &[&String],
         here: BoxFuture<'_, Result<Changed>>,

@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::definition::parts_of;
 use super::engine::{EngineCommand, EngineHandle};
 use super::run::{Finished, RUNS, Run, finished_steps};
+use super::sources;
 use super::{Workflows, bodies};
 use crate::context::{ZoneContext, check_may_change, decode, from_ordinal};
 use crate::tree::Question;
@@ -227,6 +228,12 @@ fn holds_some(run: &Run, steps: &[(String, Finished)], erasure: &TreeErasure) ->
     let mut printed = texts.filter_map(Value::as_str);
     let errors = outputs().filter_map(|output| output["error"].as_str());
     let mut errors = errors.chain(run.failures.iter().map(|failure| &*failure.error));
+    let may_quote_one = |error| {
+        sources::paths_of(error).is_none_or(|read| read.iter().any(|path| paths.contains(path)))
+    };
+    if errors.clone().any(may_quote_one) {
+        return true;
+    }
     let has_printed = printed.any(|text| !text.is_empty())
         || errors.any(|error| error.contains("\nstdout:\n") || error.contains("\nstderr:\n"));
     has_printed && paths.iter().any(|path| is_within(path, directory))

@@ -238,6 +238,7 @@ fn fields_of_output(action: &Action) -> Option<&'static [&'static str]> {
         Action::Mcp(_) => &["text", "json", "truncated"],
         Action::Model(_) => &["text", "truncated"],
         Action::Run(_) => &["stdout", "stderr", "truncated"],
+        Action::Plugin(_) => &["result", "read", "changed"],
         Action::Search(_) => return None,
     })
 }

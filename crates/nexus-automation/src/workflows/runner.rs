@@ -24,6 +24,7 @@ use super::run::{Finished, Question, Run, SESSION};
 use super::step::{Action, Step};
 use super::template::{Scope, percent_encoded};
 use crate::context::{ZoneContext, administers, check_depth, decode, encode, truncated_to};
+use crate::plugins::Plugins;
 use crate::sites::{check_not_confined, unapproved_workflow};
 
 mod execution;
@@ -55,6 +56,7 @@ pub(super) struct Runner {
     pub context: Arc<ZoneContext>,
     pub catalog: Arc<Catalog>,
     pub sandbox: Option<Arc<dyn Sandbox>>,
+    pub plugins: Plugins,
     pub large_bodies: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
 

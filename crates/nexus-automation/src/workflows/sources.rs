@@ -1,9 +1,11 @@
 //! Access checks for execution records. A record contains data that its steps read, so its details
 //! are shown only to a caller who may still read the source files.
 
+use std::collections::BTreeSet;
+
 use nexus_api::WorkflowRun;
 use nexus_fs::{At, Session};
-use nexus_kernel::{Result, Revision, Timestamp};
+use nexus_kernel::{Error, Result, Revision, Timestamp};
 use serde_json::{Value, json};
 
 use super::definition::parts_of;
@@ -12,6 +14,10 @@ use crate::context::ZoneContext;
 
 const HIDDEN: &str = "the details of this execution are hidden because you may no longer read a file that it \
      used; an administrator can see them";
+
+const READ: &str = "\nread by the plugin: ";
+/// With the longest message of a plugin, this still fits into a stored error.
+const PATHS_BYTES_MAX: usize = 2_000;
 
 /// Returns whether the caller may still read an execution's workflow.
 pub(super) async fn may_read_workflow(
@@ -36,7 +42,10 @@ pub(super) async fn may_read_all(
         if !may_read_workflow(files, context, &run).await? {
             return Ok(false);
         }
-        for (path, at) in sources(&run, &finished_steps(journal, id).await?) {
+        let Some(sources) = sources(&run, &finished_steps(journal, id).await?) else {
+            return Ok(false);
+        };
+        for (path, at) in sources {
             if !context.may_read_past(files, &path, at).await? {
                 return Ok(false);
             }
@@ -53,8 +62,9 @@ pub(super) async fn may_read_all(
     }
 }
 
-/// Returns the paths that an execution read, each with the revision or time of the read.
-fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
+/// Returns the paths that an execution read, each with the revision or time of the read. Returns `None`
+/// if they were too many to be recorded.
+fn sources(run: &Run, steps: &[(String, Finished)]) -> Option<Vec<(String, At)>> {
     let mut sources = Vec::new();
     let mut add = |path: Option<&str>, at: &At| {
         sources.extend(path.map(|path| (path.to_owned(), at.clone())));
@@ -79,19 +89,44 @@ fn sources(run: &Run, steps: &[(String, Finished)]) -> Vec<(String, At)> {
     for (_, Finished { output, ended, .. }) in steps {
         let at = At::Time(Timestamp(*ended));
         add(output["source"].as_str(), &at);
+        for path in output["read"].as_array().into_iter().flatten() {
+            add(path.as_str(), &at);
+        }
         for hit in output["hits"].as_array().into_iter().flatten() {
             add(hit["path"].as_str(), &at);
+        }
+        for path in paths_of(output["error"].as_str().unwrap_or_default())? {
+            add(Some(&path), &at);
         }
         if output["stdout"].is_string() || output["error"].as_str().is_some_and(has_printed) {
             add(directory, &at);
         }
     }
     for failure in &run.failures {
+        let at = At::Time(Timestamp(failure.time));
         if has_printed(&failure.error) {
-            add(directory, &At::Time(Timestamp(failure.time)));
+            add(directory, &at);
+        }
+        for path in paths_of(&failure.error)? {
+            add(Some(&path), &at);
         }
     }
-    sources
+    Some(sources)
+}
+
+/// Appends the paths that a plugin has read to its error, which may quote any of them.
+pub(super) fn with_paths(error: &Error, read: &BTreeSet<String>) -> Error {
+    let paths = match json!(read).to_string() {
+        paths if paths.len() <= PATHS_BYTES_MAX => paths,
+        _ => format!("{} paths", read.len()),
+    };
+    Error::new(error.kind(), format!("{error}{READ}{paths}"))
+}
+
+/// Returns the paths that [`with_paths`] has appended to an error, or `None` if it left them out.
+pub(super) fn paths_of(error: &str) -> Option<Vec<String>> {
+    let paths = error.rsplit_once(READ).map_or("[]", |(_, paths)| paths);
+    serde_json::from_str(paths).ok()
 }
 
 /// Redacts an execution's event, outputs and errors. Its inputs, its state and the states of its

@@ -112,6 +112,7 @@ actions! {
     "mcp" mcp: Mcp,
     "model" model: Model,
     "run" run: Run,
+    "plugin" plugin: Plugin,
     "task" task: Task,
     "approval" approval: Approval,
     "for_each" for_each: ForEach,
@@ -413,6 +414,17 @@ pub(super) struct Mcp {
 pub(super) struct Model {
     pub instructions: Template,
     pub input: Template,
+}
+
+/// A step that a plugin provides. The names are not templates, so that whoever triggers an execution
+/// cannot choose the code that runs.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Plugin {
+    pub name: String,
+    pub step: String,
+    #[serde(default)]
+    pub with: BTreeMap<String, Data>,
 }
 
 /// A `run` step. The script is not a template, because an interpolated file name could inject a

@@ -217,7 +217,8 @@ struct Nosy;
 
 #[async_trait]
 impl PluginEngine for Nosy {
-    async fn load(&self, _: Bytes) -> Result<Arc<dyn Plugin>> {
+    async fn load(&self, component: Bytes) -> Result<Arc<dyn Plugin>> {
+        assert_eq!(component, "1");
         Ok(Arc::new(Self))
     }
 }
@@ -283,6 +284,23 @@ async fn with_plugin() -> (World, Session) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn without_an_engine_the_error_names_the_feature() {
+    let world = World::new().await;
+    world
+        .write("/p/plugin.yaml", "{name: p, version: '1', component: code}")
+        .await;
+    world.write("/p/code", "1").await;
+    let enable = ask!(EnablePlugin {
+        directory: "/p".into()
+    });
+    let hooks = &world.automation.hooks;
+    assert_says(
+        hooks.enable_plugin(&world.admin, enable).await,
+        "driver-wasm",
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_plugin_sees_only_what_its_key_may() {
     let (world, ann) = with_plugin().await;
     let narrow = world.user("narrow", "/ann/p").await;
@@ -330,8 +348,9 @@ async fn a_plugin_sees_only_what_its_key_may() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_component_that_was_exchanged_is_not_run() {
+async fn the_enabled_component_runs_after_its_file_was_exchanged() {
     let (world, _) = with_plugin().await;
+    pass(1).await;
     world
         .admin
         .copy("/bob/a", "/ann/p/code", MoveOptions::default())
@@ -340,20 +359,8 @@ async fn a_component_that_was_exchanged_is_not_run() {
     let world = world.stop().await.open().await;
     assert_says(
         write(&world.admin, "/ann/a", "x").await,
-        "a required hook failed",
+        "None to \"/ann/a\"",
     );
-    assert!(
-        world
-            .automation
-            .hooks
-            .disable_plugin(&world.admin, "nosy")
-            .await
-            .unwrap()
-            .problem
-            .unwrap()
-            .contains("has changed")
-    );
-    world.write("/ann/a", "x").await;
 }
 
 #[tokio::test(start_paused = true)]

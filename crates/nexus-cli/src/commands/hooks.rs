@@ -1,15 +1,14 @@
-//! `nexus hooks` and `nexus plugins`: manage the handlers that extend a node.
+//! `nexus hooks`: manages the handlers that a node calls before or after operations.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    AddHook, ApproveAutomation, AutomationKind, CallPlugin, DisablePlugin, EnablePlugin, Hook,
-    HookFailure, HookTime, ListHooks, ListPlugins, PluginInfo, RemoveHook, ask,
+    AddHook, ApproveAutomation, AutomationKind, Hook, HookFailure, HookTime, ListHooks, RemoveHook,
+    ask,
 };
 use nexus_client::{Client, Result};
 
 use super::workflow::spelt;
 use crate::app::App;
-use crate::format::printable_lines;
 use crate::points;
 use crate::shared_args::named;
 use crate::style::Style;
@@ -182,100 +181,5 @@ fn line(hook: &Hook, _: Style) -> String {
         hook.target,
         hook.calls,
         hook.failures
-    )
-}
-
-#[derive(Args, Debug)]
-#[command(after_help = "\
-A plugin is a directory in the zone that contains a plugin.yaml and a WebAssembly component.
-
-Examples:
-  nexus plugins enable /plugins/guard --key-id 3f9c01d2a7b4
-  nexus plugins run guard cat /notes.txt")]
-pub struct Plugins {
-    #[command(subcommand)]
-    action: PluginAction,
-}
-
-#[derive(Debug, Subcommand)]
-enum PluginAction {
-    /// Enable the plugin in a directory, using the directory's current contents
-    Enable {
-        /// The plugin's directory
-        directory: String,
-        /// The public id of the API key whose rights the plugin gets [default: your key]
-        #[arg(long, value_name = "ID")]
-        key_id: Option<String>,
-    },
-    /// List plugins and their commands
-    #[command(alias = "ls")]
-    List,
-    /// Disable a plugin
-    Disable {
-        /// The plugin's name
-        name: String,
-    },
-    /// Run a command of a plugin
-    Run {
-        /// The plugin's name
-        name: String,
-        /// The command to run
-        command: String,
-        /// The arguments of the command
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
-}
-
-impl Plugins {
-    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
-        let client = app.client().await?;
-        match self.action {
-            PluginAction::Enable { directory, key_id } => app.out.show_each(
-                &[client
-                    .call(ask!(EnablePlugin { directory, key_id }))
-                    .await?],
-                plugin,
-            ),
-            PluginAction::List => app
-                .out
-                .show_each(&client.call(ListPlugins::default()).await?, plugin),
-            PluginAction::Disable { name } => app.out.show_each(
-                &[client.call(ask!(DisablePlugin { name })).await?],
-                |one, _| crate::report::confirmation(format!("disabled {}", one.name)),
-            ),
-            PluginAction::Run {
-                name,
-                command,
-                arguments,
-            } => {
-                let output = client
-                    .call(ask!(CallPlugin {
-                        name,
-                        command,
-                        arguments
-                    }))
-                    .await?;
-                app.out
-                    .show_value(&output, |_| printable_lines(output.text.lines()))
-            }
-        }
-    }
-}
-
-fn plugin(one: &PluginInfo, _: Style) -> String {
-    let notes: Vec<_> = one
-        .commands
-        .iter()
-        .chain(&one.problem)
-        .map(String::as_str)
-        .collect();
-    format!(
-        "{} {}  {}  as {}  {}",
-        one.name,
-        one.version,
-        one.directory,
-        one.acts_as,
-        notes.join("  ")
     )
 }

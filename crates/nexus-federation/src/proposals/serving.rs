@@ -45,7 +45,7 @@ static SHOWS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
      glob grep find_missing_glob_base list_mounts check_space list_inode_quotas sync
      versions version_sources saves log list_deleted list_activity review_session last_changes
      diff diff_session diff_tree blame lineage undo_job list_forks review_merge inspect_lock list_locks
-     read_object list_objects get_multipart list_multiparts"
+     read_object list_objects get_multipart list_multiparts inspect"
         .split_whitespace()
         .collect()
 });

@@ -10,9 +10,9 @@ enumerations! {
 
 messages! {
     Hook = Hook { name, when, actions, paths, target, order, timeout_ms, on_failure, calls, failures, problem, secret, }
-    PluginInfo = PluginInfo { name, version, description, directory, acts_as, commands, problem, }
+    PluginInfo = PluginInfo { name, version, description, directory, acts_as, commands, problem, steps, write, hosts, settings, }
     SiteApproval = SiteApproval { name, target, secret, }
-    PluginOutput = PluginOutput { text, }
+    PluginOutput = PluginOutput { text, changed, }
 }
 
 requests! {
@@ -20,7 +20,7 @@ requests! {
     ListHooks = ListHooksRequest {  }
     RemoveHook = RemoveHookRequest { name, }
     ApproveAutomation = ApproveAutomationRequest { kind, name, if_match, }
-    EnablePlugin = EnablePluginRequest { directory, key_id, }
+    EnablePlugin = EnablePluginRequest { directory, key_id, write, hosts, settings, }
     ListPlugins = ListPluginsRequest {  }
     DisablePlugin = DisablePluginRequest { name, }
     CallPlugin = CallPluginRequest { name, command, arguments, }

@@ -818,9 +818,12 @@ class MergeReport(Model):
     base: int
     changes: list[MergeChange]
     conflicts: list[MergeConflict]
+    copied_links: list[str] = field(default_factory=list)
     fork: str
     into: str
     merged: int
+    new_readers: list[NewReaders] = field(default_factory=list)
+    other_route: bool = False
     revision: int | None = None
 
     def __bool__(self) -> bool:
@@ -829,10 +832,12 @@ class MergeReport(Model):
 class MergeReview(Model):
     """One page of what a merge would change."""
     backups: list[str]
+    copied_links: list[str] = field(default_factory=list)
     entries: list[MergeEntry]
     fork: str
     hidden: int
     into: str
+    new_readers: list[NewReaders] = field(default_factory=list)
     next: str | None = None
     token: str
     total: int
@@ -859,6 +864,11 @@ class NewKey(Model):
     """A newly created API key, with its secret."""
     key: Key
     secret: str
+
+class NewReaders(Model):
+    """An entry that a merge makes readable by more people."""
+    path: str
+    readers: list[str]
 
 class NodeInvitation(Model):
     """An invitation with which one node may join the cluster."""
@@ -937,12 +947,17 @@ class PluginInfo(Model):
     commands: list[str]
     description: str
     directory: str
+    hosts: list[str]
     name: str
     problem: str | None = None
+    settings: dict[str, str]
+    steps: list[str]
     version: str
+    write: list[str]
 
 class PluginOutput(Model):
     """The output of a plugin command."""
+    changed: list[str]
     text: str
 
 class Proposal(Model):
@@ -1277,6 +1292,7 @@ class Sharing(Model):
     """The access rules that apply to a file or directory."""
     grants: list[Grant]
     hard_links: list[HardLinkAccess] = field(default_factory=list)
+    origin_restricted: bool | None = None
     path: str
     restricted_at: str | None
     revision: int
@@ -1911,14 +1927,14 @@ __all__ = ["AccessChange", "AccountAuthorization", "AccountProvider", "ActivityP
     "MemoryDirectory", "MemoryEntity", "MemoryGraph", "MemoryGroup", "MemoryPeriod", "MemoryRelation",
     "MemoryRelationParam", "MemorySource", "MergeChange", "MergeConflict", "MergeEntry", "MergeReport",
     "MergeResolutionParam", "MergeReview", "MergedText", "Metadata", "MkdirStepParam", "MountUndo", "NewKey",
-    "NodeInvitation", "NodePlacement", "NotSearched", "Offboarding", "OffboardingItem", "Peer", "Placement",
-    "Playbook", "PlaybookEntry", "Playbooks", "PluginInfo", "PluginOutput", "Proposal", "ProposalDecision",
-    "ProposalPage", "ProposalReview", "ProposingKeys", "PrunedBackups", "PublicLink", "QuotaUse", "ReadAudit",
-    "ReadPage", "ReadableDiff", "Recollection", "Reconciled", "Record", "RecordedRead", "RecordsStatus", "Refusal",
-    "RelationChange", "RelationChanges", "RelationExpansion", "RelationPage", "RelationSchema", "Remembered",
-    "RemoveStepParam", "RenameStepParam", "ReplicaInvitation", "Replicated", "RestoreReport", "RetentionPolicy",
-    "RetentionPolicyKeep", "RevokedAccount", "RunFailure", "RunPage", "RunStep", "S3Credential", "Save",
-    "SearchAnswer", "SearchStatus", "SelectedEntryParam", "ServiceRow", "SessionDiff", "SessionReview",
+    "NewReaders", "NodeInvitation", "NodePlacement", "NotSearched", "Offboarding", "OffboardingItem", "Peer",
+    "Placement", "Playbook", "PlaybookEntry", "Playbooks", "PluginInfo", "PluginOutput", "Proposal",
+    "ProposalDecision", "ProposalPage", "ProposalReview", "ProposingKeys", "PrunedBackups", "PublicLink", "QuotaUse",
+    "ReadAudit", "ReadPage", "ReadableDiff", "Recollection", "Reconciled", "Record", "RecordedRead", "RecordsStatus",
+    "Refusal", "RelationChange", "RelationChanges", "RelationExpansion", "RelationPage", "RelationSchema",
+    "Remembered", "RemoveStepParam", "RenameStepParam", "ReplicaInvitation", "Replicated", "RestoreReport",
+    "RetentionPolicy", "RetentionPolicyKeep", "RevokedAccount", "RunFailure", "RunPage", "RunStep", "S3Credential",
+    "Save", "SearchAnswer", "SearchStatus", "SelectedEntryParam", "ServiceRow", "SessionDiff", "SessionReview",
     "SessionSummary", "SetRetentionKeepParam", "Sharing", "SiteApproval", "SiteConflict", "Skill", "SkillArchive",
     "SkillFile", "SkillList", "SkillProposal", "SkillProposals", "Snapshot", "SnapshotPage", "SqlAnswer", "SqlColumn",
     "SqlSchema", "SqlTable", "Stat", "StorageEntry", "StoragePart", "StorageUsage", "StoreAccount", "StoreMount",

@@ -339,7 +339,9 @@ class Operations:
             notices: bool = False, text: bool = False) -> Iterator[m.GrepMatch]:
         """Find the lines that match a regular expression. The response streams the results as they are found, one JSON
         object per line. If some files cannot be searched, the search continues, and the last line is an error that
-        states how many were skipped."""
+        states how many were skipped. Without `documents` and `notices`, the header `x-nexus-skipped-documents` counts
+        the documents whose text was not searched. If it ends with `+`, the search was still running, and a trailer of
+        the same name has the final count."""
 
     @operation("GET", "groups")
     def list_groups(self) -> list[m.Group]:
@@ -687,7 +689,8 @@ class Operations:
         """List the enabled plugins."""
 
     @operation("POST", "plugins", body=True)
-    def enable_plugin(self, directory: PathArg, *, key_id: str | None = None) -> m.PluginInfo:
+    def enable_plugin(self, directory: PathArg, *, hosts: Sequence[str] | None = None, key_id: str | None = None,
+            settings: Mapping[str, str] | None = None, write: Sequence[str] | None = None) -> m.PluginInfo:
         """Enable the plugin in a directory of the zone, using its current files. Requires admin rights."""
 
     @operation("DELETE", "plugins/{name}")
@@ -696,7 +699,7 @@ class Operations:
 
     @operation("POST", "plugins/{name}/call", body=True)
     def call_plugin(self, name: str, command: str, *, arguments: Sequence[str] | None = None) -> m.PluginOutput:
-        """Run a plugin command. It can read only files that both you and the plugin may read."""
+        """Run a plugin command. It can use only files that both you and the plugin may use."""
 
     @operation("GET", "problems")
     def list_problems(self, *, check: bool = False) -> list[m.HealthProblem]:
@@ -924,7 +927,7 @@ class Operations:
         """Revoke the role that a subject was granted on a file or directory."""
 
     @operation("GET", "shares")
-    def who(self, path: PathArg) -> m.Sharing:
+    def who(self, path: PathArg, *, origin: bool = False) -> m.Sharing:
         """Show who has which role on a file or directory, and where each role was granted."""
 
     @operation("POST", "shares", body=True)

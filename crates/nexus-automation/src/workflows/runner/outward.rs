@@ -62,6 +62,7 @@ impl OutwardSteps {
             context: Arc::clone(&root.context),
             catalog: Arc::clone(&root.catalog),
             sandbox: None,
+            plugins: root.plugins.clone(),
             large_bodies: parking_lot::Mutex::default(),
         })
     }

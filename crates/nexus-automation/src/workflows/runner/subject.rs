@@ -90,7 +90,11 @@ impl<'a> Subject<'a> {
             Action::Delete(it) => it.path.as_ref(),
             Action::Tag(it) => it.path.as_ref(),
             Action::Parse(it) => it.path.as_ref(),
-            Action::Run(_) | Action::Http(_) | Action::Mcp(_) | Action::Task(_) => {
+            Action::Run(_)
+            | Action::Plugin(_)
+            | Action::Http(_)
+            | Action::Mcp(_)
+            | Action::Task(_) => {
                 let text = planned(&step.action, scope).unwrap_or_default().to_string();
                 let passed = self.known.iter().filter(|path| text.contains(&**path));
                 self.used.extend(passed.cloned());
