@@ -8,6 +8,7 @@ use std::thread::{self, JoinHandle};
 
 use nexus_kernel::Timestamp;
 use parking_lot::Mutex;
+use rustix::io::Errno;
 
 use crate::core::Core;
 use crate::disk::{DiskFile, FilesystemSync};
@@ -139,7 +140,11 @@ impl UnflushedFile {
         let old = Arc::clone(&self.state.lock().file);
         let (mut at, mut crc) = (0, crc32fast::Hasher::new());
         while at < self.size {
-            let piece = old.read_at(at, PIECE_BYTES)?;
+            let piece = match old.read_at(at, PIECE_BYTES) {
+                // Evicted pages that never reached the disk read as zeros or, on newer kernels, fail.
+                Err(why) if Errno::from_io_error(&why) == Some(Errno::IO) => break,
+                piece => piece?,
+            };
             if piece.is_empty() {
                 break;
             }

@@ -188,14 +188,8 @@ async fn a_flush_reports_blobs_that_the_kernel_has_dropped() {
         fadvise(file, 0, None, Advice::DontNeed).expect("it is a file");
     }
     disk.free();
-    // A flush may first report a writeback that was still failing, once for each file.
-    for _ in 0..=files.len() {
-        let error = store.sync().await.expect_err("the blobs are gone");
-        if error.message().contains("the disk lost data") {
-            return;
-        }
-    }
-    panic!("no flush has reported the loss");
+    let error = store.sync().await.expect_err("the blobs are gone");
+    assert!(error.message().contains("the disk lost data"), "{error}");
 }
 
 /// A start that fails because the disk does leaves nothing that a later start trusts: blobs that were
