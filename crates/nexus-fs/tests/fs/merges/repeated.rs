@@ -233,3 +233,42 @@ async fn a_replaced_hard_link_is_not_followed_to_its_other_name() {
     assert_eq!(text(&files, "/t/a").await, "B\n2\nC\n");
     assert_eq!(text(&files, "/t/b").await, "b");
 }
+
+/// The target has a separate file for each name, so the name that remains must not lead to the other's file.
+#[tokio::test]
+async fn a_hard_link_that_was_merged_as_a_copy_keeps_its_own_counterpart() {
+    let replacements: [(&[Do], &[Do]); 5] = [
+        (&[Remove("a"), Write("a", "saved")], &[Remove("n/b")]),
+        (&[Remove("a"), Write("a", "saved")], &[Write("n/b", "b")]),
+        (&[Remove("a"), Write("a", "saved")], &[Rename("n/b", "c")]),
+        (
+            &[Rename("n", "m"), Remove("a"), Write("a", "saved")],
+            &[Write("m/b", "b")],
+        ),
+        (
+            &[
+                Remove("n/b"),
+                Write("n/b", "b"),
+                Rename("a", "z"),
+                Write("a", "saved"),
+            ],
+            &[Write("z", "z")],
+        ),
+    ];
+    for (replacement, later) in replacements {
+        for (file, link) in [("a", "n/b"), ("n/b", "a")] {
+            let (_zone, files) = fresh().await;
+            Write("n/other", "other").perform(&files, "/t").await;
+            Write(file, "old").perform(&files, "/t").await;
+            fork(&files, "/t", "/f").await;
+            let (file, link) = (format!("/f/{file}"), format!("/f/{link}"));
+            let linked = files.hard_link(&file, &link, Durability::Sync);
+            linked.await.unwrap();
+            for actions in [&[][..], replacement, later] {
+                merge_after(&files, actions).await;
+                let (target, fork) = (below(&files, "/t").await, below(&files, "/f").await);
+                assert_eq!(target, fork, "{link}: {replacement:?}, {later:?}");
+            }
+        }
+    }
+}

@@ -4,6 +4,7 @@
 //! target with an earlier merge, and its counterpart is whatever had its name right after that
 //! merge. This includes an inherited entry that was removed in one merge and restored in another.
 //! An entry that replaced another one in the fork takes over its counterpart, even a moved one.
+//! A merge copies each new hard link, so a file with several names is traced by one of those names.
 
 use nexus_kernel::{Result, Revision};
 
@@ -246,7 +247,10 @@ impl Sides<'_> {
         while let [earlier @ .., merge] = merges {
             let base = Revision(merge.base);
             if path.iter().any(|component| component.since > base) {
-                match self.path_at(base, self.inode_at_end(path)).await? {
+                // `merges` is a prefix of the history, and each merge starts where the previous one ended.
+                let next = self.history.merges.get(merges.len());
+                let merged = next.map_or(self.history.base, |next| Revision(next.base));
+                match self.path_before(path, [base, merged]).await? {
                     Some(before) => *path = before,
                     None => break,
                 }
@@ -254,6 +258,36 @@ impl Sides<'_> {
             merges = earlier;
         }
         Ok(merges)
+    }
+
+    /// Returns the path at `base` of the entry that has `path` at `merged`. A new name of a hard-linked
+    /// file has none, because the file's other names may have other counterparts.
+    async fn path_before(
+        &self,
+        path: &[Component],
+        [base, merged]: [Revision; 2],
+    ) -> Result<Option<Vec<Component>>> {
+        let ino = self.inode_at_end(path);
+        let is_linked = self.is_linked(base, ino).await? || self.is_linked(merged, ino).await?;
+        let Some((last, above)) = path.split_last().filter(|_| is_linked) else {
+            return self.path_at(base, ino).await;
+        };
+        let parent = self.inode_at_end(above);
+        let Some(mut before) = self.path_at(base, parent).await? else {
+            return Ok(None);
+        };
+        let found = self.at(base).dentry(parent, &last.name).await?;
+        let Some((entry, since)) = found.filter(|(entry, _)| entry.ino == ino) else {
+            return Ok(None);
+        };
+        let name = last.name.clone();
+        before.push(Component { name, entry, since });
+        Ok(Some(before))
+    }
+
+    async fn is_linked(&self, revision: Revision, ino: u64) -> Result<bool> {
+        let inode = self.at(revision).inode(ino).await?;
+        Ok(inode.is_some_and(|inode| !inode.record.is_dir() && inode.record.links > 1))
     }
 
     /// Returns the directory of the target that stood for `path` in the last of `merges`.
