@@ -5,12 +5,14 @@
 
 #[path = "../../../crates/nexus-sync/src"]
 mod sync {
+    pub mod appends;
     pub mod engine;
     pub mod messages;
     pub mod records;
     pub mod rules;
     pub mod service;
     pub mod store;
+    pub mod units;
     pub mod vector;
     pub mod zone;
     pub mod tests {
