@@ -1,11 +1,13 @@
 //! Tests how a merge builds on the earlier merges of the same fork.
 
+use nexus_api::{Merge, ReviewMerge, ask};
 use nexus_fs::{At, MergeStrategy, RestoreOptions, Session, UndoOptions, UndoWhat};
 use nexus_kernel::{Durability, Revision};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::Do::{self, Link, Mkdir, Remove, Rename, Write};
+use super::review::{as_reviewed, review};
 use super::{below, diverged, merge};
 use crate::forks::fork;
 use crate::support::{fresh, text};
@@ -271,4 +273,32 @@ async fn a_hard_link_that_was_merged_as_a_copy_keeps_its_own_counterpart() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn nothing_is_moved_into_a_file_that_a_partial_merge_kept_instead_of_a_directory() {
+    let (_zone, files) = fresh().await;
+    diverged(
+        &files,
+        &[Mkdir("n"), Write("z", "z")],
+        &[Write("n", "file")],
+    )
+    .await;
+    let request = ask!(ReviewMerge {
+        fork: "/f".into(),
+        strategy: MergeStrategy::Ours,
+    });
+    let entries = files.review_merge(&request).await.unwrap().entries;
+    let request = ask!(Merge {
+        fork: "/f".into(),
+        strategy: MergeStrategy::Ours,
+        only: Some(vec![as_reviewed(&entries[0])]),
+    });
+    assert!(files.merge_requested(&request).await.unwrap().applied);
+    Rename("a", "n/a").perform(&files, "/f").await;
+    Remove("z").perform(&files, "/f").await;
+    let before = below(&files, "/t").await;
+    assert_eq!(review(&files).await.unresolved, 1);
+    assert!(merge(&files, MergeStrategy::Ours).await.applied);
+    assert_eq!(below(&files, "/t").await, before);
 }

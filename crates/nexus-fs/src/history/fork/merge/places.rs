@@ -124,6 +124,9 @@ impl TargetDirectories {
             let base = sides.base_with(here).await?;
             if base.is_some()
                 && let Some(counterpart) = sides.counterpart(here).await?
+                // A partial merge that kept the target's file in a conflict records that as the counterpart.
+                && let Some(inode) = tx.view().inode(counterpart).await?
+                && inode.record.is_dir()
                 && let Some(path) = path_in_target(tx, sides, counterpart).await?
             {
                 let is = DirectoryRef::There(counterpart);
