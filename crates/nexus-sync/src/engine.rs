@@ -175,8 +175,10 @@ impl Engine {
             return Ok(());
         }
         Err(Error::conflict(
-            "the other site has changes from this site that this site does not know; if this machine \
-             was reset to a snapshot, restart its node",
+            "the other site has changes from this site that this site does not know, as after a \
+             faulty message or a reset of this machine to a snapshot; copy the files that were \
+             changed here since then, restart this site's node, and repeat the changes that it \
+             then undoes",
         ))
     }
 }

@@ -38,9 +38,10 @@ impl Site {
             let (other, oldest) = self.position(&engine, site.id).await?;
             let has_it = engine.state.scanned >= revision.0
                 && other.is_caught_up_with(&engine.state.vector)
-                && other
-                    .vector
-                    .is_some_and(|it| it.covers_all(&engine.state.horizon))
+                && other.vector.is_some_and(|it| {
+                    // A vector with changes that this site never made also covers those that it did not send.
+                    it.covers_all(&engine.state.horizon) && engine.check_vector(&it).is_ok()
+                })
                 && oldest.is_none_or(|entry| entry.revision > revision.0);
             reached.extend(has_it.then_some(site.id));
         }

@@ -5,11 +5,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use nexus_api::{ResolveConflict, SetQuota, ask};
 use nexus_fs::{At, RetentionLimits};
 use nexus_kernel::{Durability, Kind, Timestamp};
+use nexus_tree::records::encode;
 
 use super::Random;
 use super::mutations::{ROUND_BYTES, check};
 use super::renames::{rename, sees, set_roles};
 use super::sites::{HOUR, Running, Tamper, settle, sites};
+use crate::messages::{Response, decode};
+use crate::vector::Dot;
 
 async fn assert_reports(site: &Running, text: &str) {
     let status = site.status().await;
@@ -252,6 +255,63 @@ async fn a_site_with_a_full_quota_can_make_room() {
         .unwrap();
     b.files.gc(false).await.unwrap();
     settle(&[&a, &b]).await;
+}
+
+/// Lets `to` compare with `from`, whose responses claim a change that nobody has made.
+async fn compare_with_invented(to: &Running, from: &Running, dot: Dot) {
+    from.write("/trimmed", "text").await;
+    from.status().await;
+    let mut engine = from.site.engine.lock().await;
+    engine.trim(&[], 0, false).await.unwrap();
+    drop(engine);
+    let mut is_response = true;
+    *from.network.rewrite.lock() = Some(Box::new(move |bytes| {
+        is_response = !is_response;
+        if !is_response {
+            return bytes;
+        }
+        let mut response: Response = decode(bytes).unwrap();
+        response.vector.add([dot]);
+        encode(&response)
+    }));
+    to.pull(from).await.unwrap();
+    *from.network.rewrite.lock() = None;
+}
+
+#[tokio::test]
+async fn invented_changes_of_a_site_confirm_nothing_and_its_restart_ends_the_refusal() {
+    let [a, b, c] = sites().await;
+    settle(&[&a, &b, &c]).await;
+    let (origin, counter) = (c.site.engine.lock().await.origin, 1_000);
+    compare_with_invented(&b, &a, Dot { origin, counter }).await;
+    b.write("/theirs", "text").await;
+    c.write("/unsent", "text").await;
+    let revision = c.files.revision().await.unwrap();
+    b.pull(&c).await.unwrap();
+    assert_eq!(b.read("/unsent").await, None);
+    assert_eq!(c.site.progress(revision).await.unwrap().reached, 1);
+    assert_eq!(c.pull(&b).await.unwrap_err().kind(), Kind::Conflict);
+    assert_reports(&c, "copy the files that were changed here").await;
+
+    drop(c.site);
+    let c = c.stopped.start().await;
+    c.write("/later", "text").await;
+    settle(&[&a, &b, &c]).await;
+    assert!(c.read("/theirs").await.is_some() && b.read("/later").await.is_some());
+    let past = c.files.read("/unsent", At::Revision(revision)).await;
+    assert_eq!(past.unwrap().bytes, "text");
+}
+
+/// The last round leaves a site waiting for changes that no site has, so it refuses the third one.
+#[tokio::test]
+async fn a_site_stops_waiting_for_invented_changes() {
+    let rounds = [
+        [58, 216, 28, 89, 4, 173],
+        [89, 9, 43, 227, 89, 53],
+        [210, 128, 173, 88, 9, 39],
+        [99, 9, 0, 2, 240, 42],
+    ];
+    Box::pin(check(rounds.as_flattened())).await;
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Changes single fields of the messages between two real sites. The fuzz target `sites` runs this too.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_fs::MoveOptions;
@@ -38,12 +39,15 @@ const TEXTS: [&str; 10] = [
     "owner@group:",
 ];
 
-/// Gives a site a small origin, which a changed number can hit.
-struct Origin(u8);
+/// No changed number hits this origin.
+const RESTARTED: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// Gives a site a chosen origin. A changed number can hit a small one.
+struct Origin(u64);
 
 impl Entropy for Origin {
     fn fill(&self, bytes: &mut [u8]) {
-        bytes.fill(self.0);
+        bytes.fill(self.0 as u8);
     }
 
     fn id(&self) -> u128 {
@@ -52,15 +56,15 @@ impl Entropy for Origin {
 }
 
 /// Returns how many pulls failed. It panics if a site is damaged, or if the changes of the receiving site
-/// no longer reach a third one.
+/// no longer reach a third one that follows the advice of its error.
 pub(crate) async fn check(input: &[u8]) -> usize {
     let network = Arc::new(Network::default());
-    let start = async |origin| {
-        let mut site = TestSite::new(&network).await;
+    let start = async |mut site: TestSite, origin| {
         site.parts.entropy = Arc::new(Origin(origin));
         site.start().await
     };
-    let (a, b, c) = (start(1).await, start(2).await, start(3).await);
+    let new = async |origin| start(TestSite::new(&network).await, origin).await;
+    let (a, b, mut c) = (new(1).await, new(2).await, new(3).await);
     a.write("/d/f", "1\n-\n2\n").await;
     settle(&[&a, &b]).await;
     let mut failures = 0;
@@ -81,7 +85,20 @@ pub(crate) async fn check(input: &[u8]) -> usize {
     }
     *network.rewrite.lock() = None;
     b.write("/afterwards", "text").await;
-    let pulled = c.pull(&b).await;
+    let mut pulled = c.pull(&b).await;
+    // For a limited time, b waits for changes that a page of rows has claimed.
+    if advises(&pulled, "wait until it has finished") {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(60)).await;
+        tokio::time::resume();
+        pulled = c.pull(&b).await;
+    }
+    // If b believes in changes that c never made, c cannot tell that from having been reset.
+    if advises(&pulled, "restart this site's node") {
+        drop(c.site);
+        c = start(c.stopped, RESTARTED).await;
+        pulled = c.pull(&b).await;
+    }
     assert!(
         c.read("/afterwards").await.is_some(),
         "{pulled:?} after {input:?}"
@@ -92,6 +109,12 @@ pub(crate) async fn check(input: &[u8]) -> usize {
         site.verify().await;
     }
     failures
+}
+
+fn advises(pulled: &Result<bool>, advice: &str) -> bool {
+    pulled
+        .as_ref()
+        .is_err_and(|error| error.message().contains(advice))
 }
 
 async fn change_files(a: &Running, b: &Running, work: u8) -> Result<()> {
