@@ -15,6 +15,7 @@ mod moved_over;
 mod oracle;
 mod prefixes;
 mod random;
+mod rebuilt;
 mod redo;
 mod restores;
 mod review;

@@ -116,6 +116,7 @@ impl Work<'_> {
                 staying.leave(choice, ino, &cause);
             }
             let mut plan = Plan::new(classified, rows, &staying);
+            self.leave_deleted(&mut plan, rows, classifier);
             let is_overruled = |ino: u64| choice.is_chosen(ino) && !staying.is_named(ino);
             plan.take_other_names(tx, (rows, classified), is_overruled)
                 .await?;
@@ -128,6 +129,7 @@ impl Work<'_> {
                 plan: &plan,
                 authors: &self.ours.selection.authors,
                 hidden: &self.ours.selection.hidden,
+                brought: &self.ours.selection.brought,
                 discarded: &choice.discarded,
                 is_restore: self.ours.is_restore() && !self.ours.selection.meanwhile.is_watched(),
                 ours: &classifier.ours,
@@ -165,6 +167,23 @@ impl Work<'_> {
             }
             staying = more;
         }
+    }
+
+    /// Drops the changes to inodes that we deleted and that get no name back. They came with a tree that
+    /// we copied or brought back, and stay deleted with it.
+    fn leave_deleted<F: Fn(Revision) -> bool>(
+        &self,
+        plan: &mut Plan,
+        rows: &Rows,
+        classifier: &Classifier<'_, F>,
+    ) {
+        if self.ours.is_restore() {
+            return;
+        }
+        plan.inodes.retain(|ino, _| {
+            let inode = &rows.inodes[ino];
+            plan.moves.contains_key(ino) || inode.is_there() || !classifier.has_stayed(inode)
+        });
     }
 
     /// Groups the inodes between which our writes have passed a name.

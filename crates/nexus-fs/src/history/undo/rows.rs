@@ -242,6 +242,17 @@ pub(super) async fn read_name(
     Ok(Timeline::new(&spans, first))
 }
 
+/// Returns the past states in a range of a name's history in which it pointed to an inode.
+pub(super) async fn past_namings(
+    view: View<'_>,
+    history: KeyRange,
+    ino: u64,
+) -> Result<Vec<Span<Known<DentryRecord>>>> {
+    let mut spans = ended::<DentryRecord>(view, history).await?.spans;
+    spans.retain(|span| span.value.value().is_some_and(|dentry| dentry.ino == ino));
+    Ok(spans)
+}
+
 /// Reads the history of an inode. `own` is our first write to the inode itself, if it may have
 /// changed more than names. That write is known to exist even inside a gap of collected history.
 pub(super) async fn read_inode(

@@ -106,6 +106,8 @@ pub(super) struct Selection {
     pub operations: BTreeSet<Revision>,
     /// The housekeeping commits that [completed](super::trees) the operations' deletions.
     pub purges: BTreeSet<Revision>,
+    /// The touched inodes in such trees that the operations copied or brought back with a directory.
+    pub brought: BTreeSet<u64>,
     pub touches: Vec<Touch>,
     /// The records of those operations that are undos or that deleted a version.
     pub records: BTreeMap<Revision, Record>,

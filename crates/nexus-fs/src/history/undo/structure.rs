@@ -51,6 +51,8 @@ pub(super) struct TreeCheck<'s, 't> {
     pub authors: &'s Authors,
     /// Inodes that must be left unchanged.
     pub hidden: &'s BTreeMap<u64, Revision>,
+    /// Inodes that we copied or brought back with a directory, and deleted with it.
+    pub brought: &'s BTreeSet<u64>,
     /// Inodes whose foreign changes may be discarded.
     pub discarded: &'s BTreeSet<u64>,
     /// Whether this is a restore that undoes every change since a point.
@@ -170,8 +172,8 @@ impl TreeCheck<'_, '_> {
                         // We copied the entry with its directory, and deleted that directory.
                         Some(by)
                             if (self.ours)(by)
-                                && !self.was_there(parent)
-                                && !self.was_there(dentry.ino) =>
+                                && self.is_from_us(parent)
+                                && self.is_from_us(dentry.ino) =>
                         {
                             return Ok(None);
                         }
@@ -198,6 +200,11 @@ impl TreeCheck<'_, '_> {
         let oldest = rows.map(|rows| rows.inherited.first().map_or(&rows.states, |(_, it)| it));
         let before = oldest.and_then(|states| states.first());
         before.is_some_and(|state| !(self.ours)(state.since))
+    }
+
+    /// A rebuilt inode looks older than the operations, even if they put it in the tree.
+    fn is_from_us(&self, ino: u64) -> bool {
+        self.brought.contains(&ino) || !self.was_there(ino)
     }
 
     /// Checks that an inode that gains a name exists or can be revived. An inode that a foreign
