@@ -49,6 +49,22 @@ fn a_clone_replaces_a_deleted_state() {
 }
 
 #[test]
+fn a_new_directory_with_only_the_download_of_a_killed_pass_is_sent_at_once() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    put(&node, &[("a", "old")]);
+    let local = Local::of(&cli);
+    local.sh("mkdir -p d/e; printf half > d/e/.nexus-folder-part-Yle4EG");
+    assert_eq!(
+        local.ok(&cli, "sync --dry-run").paths("pushed"),
+        ["d", "d/e"]
+    );
+    local.ok(&cli, "sync");
+    assert_eq!(local.files(), on_node(&node.http()));
+}
+
+#[test]
 fn the_files_of_editors_are_sent_only_on_request() {
     let home = Home::new();
     let node = home.start();

@@ -181,7 +181,10 @@ impl Scanner<'_> {
             directory.rules.extend(rules_in(&place, &names)?);
         }
         let databases = open_databases(&place, &names);
-        let mut counts = entries.is_empty();
+        // A directory that has only the downloads of a killed pass is empty.
+        let mut counts = names
+            .iter()
+            .all(|it| it.to_string_lossy().starts_with(PART));
         for (entry, name) in entries.iter().zip(&names) {
             let text = name.to_string_lossy();
             let path = self.spelled(&directory.path, &text);
