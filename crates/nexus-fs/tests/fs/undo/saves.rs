@@ -74,6 +74,82 @@ async fn a_file_that_is_taken_for_a_backup_is_named() {
     assert_eq!(text(&world.others, "/d/f").await, THEIRS);
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Backup {
+    Moved,
+    Copied,
+    CopiedInPlace,
+}
+
+/// Saves the file, and leaves its old text in `/d/f.bak`.
+async fn save_with_backup(files: &Session, backup: Backup, content: &str) {
+    let editor = with(files, "editor");
+    let old = text(&editor, "/d/f").await;
+    if matches!(backup, Backup::Copied) && editor.stat("/d/f.bak", At::Latest).await.is_ok() {
+        remove(&editor, "/d/f.bak").await;
+    }
+    if matches!(backup, Backup::Moved) {
+        put(&editor, "/d/new", content).await;
+        rename(&editor, "/d/f", "/d/f.bak").await;
+        rename(&editor, "/d/new", "/d/f").await;
+    } else {
+        put(&editor, "/d/f.bak", &old).await;
+        put(&editor, "/d/f", content).await;
+    }
+}
+
+#[tokio::test]
+async fn a_backup_of_our_text_that_we_replaced_returns_and_is_named() {
+    let ways = [Backup::Moved, Backup::Copied, Backup::CopiedInPlace];
+    for first in [None].into_iter().chain(ways.map(Some)) {
+        for (theirs, last) in ways.into_iter().flat_map(|it| ways.map(|last| (it, last))) {
+            let world = World::new().await;
+            put(&world.run("before"), "/d/f", BASE).await;
+            match first {
+                Some(first) => save_with_backup(&world.ours, first, OURS).await,
+                None => _ = put(&world.ours, "/d/f", OURS).await,
+            }
+            save_with_backup(&world.others, theirs, BOTH).await;
+            save_with_backup(&world.ours, last, &BOTH.replace("three", "THREE")).await;
+            let report = world.undo().await;
+            let story = format!("{first:?}, {theirs:?}, {last:?}: {report:?}");
+            assert_eq!(report.remaining, [], "{story}");
+            assert_eq!(report.backups, ["/d/f.bak"], "{story}");
+            assert_eq!(text(&world.others, "/d/f").await, THEIRS, "{story}");
+            assert_eq!(text(&world.others, "/d/f.bak").await, OURS, "{story}");
+            world.assert_sound().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_backup_that_both_sides_replaced_in_turn_is_not_reported_as_lost() {
+    let world = World::new().await;
+    put(&world.run("before"), "/d/f", BASE).await;
+    let third = BOTH.replace("three", "THREE");
+    save_with_backup(&world.ours, Backup::Moved, OURS).await;
+    save_with_backup(&world.others, Backup::Copied, BOTH).await;
+    save_with_backup(&world.ours, Backup::Moved, &third).await;
+    save_with_backup(&world.others, Backup::Copied, &format!("{third}six\n")).await;
+    let report = world.undo().await;
+    assert_eq!(report.remaining, []);
+    assert_eq!(report.backups, ["/d/f.bak"]);
+    assert_eq!(text(&world.others, "/d/f").await, format!("{THEIRS}six\n"));
+    assert_eq!(text(&world.others, "/d/f.bak").await, third);
+}
+
+#[tokio::test]
+async fn an_older_file_from_which_we_took_our_text_is_no_backup() {
+    let world = World::new().await;
+    put(&world.run("before"), "/d/f", BASE).await;
+    put(&world.run("before"), "/d/f.draft", OURS).await;
+    put(&world.ours, "/d/f", OURS).await;
+    put(&world.others, "/d/f", BOTH).await;
+    remove(&world.ours, "/d/f.draft").await;
+    assert!(world.undo().await.backups.is_empty());
+    assert_eq!(text(&world.others, "/d/f.draft").await, OURS);
+}
+
 #[tokio::test]
 async fn a_save_whose_old_text_was_collected_is_a_conflict() {
     let world = edited().await;
