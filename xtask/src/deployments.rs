@@ -173,6 +173,10 @@ const SUITES: &[Suite] = &[
             "tags_are_found",
             // It restarts only one member with the key.
             "has_a_master_key",
+            // It assumes that killing one node ends a split.
+            "a_killed_split_runs_again",
+            // It assumes that the count of a hook's calls, which each leader begins anew, survives.
+            "subzones_follow_the_hooks_above",
             // It gets its revisions from a crash, after which only a single node skips numbers.
             "with_many_revisions",
             // These need a single node's data folder, hook programs or modes.
