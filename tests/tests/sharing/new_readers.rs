@@ -268,3 +268,23 @@ fn a_fork_or_a_proposal_takes_nothing_from_a_restricted_directory_to_another_zon
         assert_eq!(ok(cli, &format!("cat {top}/sub/dir/f")), "text-of-dir/f");
     }
 }
+
+#[test]
+fn the_administrators_above_a_subzone_are_not_new_readers() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, _) = (node.cli(), key(&node, "bob"));
+    for line in [
+        "write -p /firm/eng/hr/pay high",
+        "zones split /firm/eng",
+        "restrict /firm/eng/hr",
+        "restrict /firm",
+    ] {
+        ok(&admin, line);
+    }
+    let copy = |to: &str| warnings(&admin, &format!("cp -r nx:/firm/eng/hr nx:/firm/eng/{to}"));
+    assert_eq!(copy("a"), "");
+    ok(&admin, "share /firm --with bob");
+    let said = copy("b");
+    assert!(said.contains("bob") && !said.contains("admins"), "{said}");
+}

@@ -2,7 +2,7 @@
 
 use nexus_api::NewReaders;
 use nexus_kernel::Result;
-use nexus_service_api::Target;
+use nexus_service_api::{Target, guest};
 
 use super::shares::Shares;
 
@@ -49,6 +49,10 @@ impl Shares {
                 .await?;
             sources.extend(below.into_iter().filter(|(path, _)| path != from.path));
         }
+        // The tree's administrators can read all of a subzone, although restrictions stop their role there.
+        let admins = self
+            .surroundings()
+            .map(|it| format!("group:{}{}", it.placement.id_prefix, guest::ADMINS));
         let mut found = Vec::new();
         for (path, inodes) in sources {
             let below = path
@@ -56,7 +60,8 @@ impl Shares {
                 .unwrap_or_default();
             let new_path = format!("{}{}", to.path, below.trim_end_matches('/'));
             let before = self.sharing_with_links(&path, &inodes)?;
-            let new = before.new_readers(&self.sharing_with_links(&new_path, to.inodes)?);
+            let mut new = before.new_readers(&self.sharing_with_links(&new_path, to.inodes)?);
+            new.retain(|name| Some(name) != admins.as_ref());
             if !new.is_empty() {
                 found.push(NewReaders {
                     path: new_path,
