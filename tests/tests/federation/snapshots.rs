@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_tests::{Cli, Home, Polling};
+use serde_json::json;
 
 use super::{lines, mount_both};
 use crate::sharing::{key, ok, refused};
@@ -213,4 +214,20 @@ fn an_export_keeps_the_hard_links_of_zones_apart() {
         &format!("export /co/b {0}; import {0} /below", archive.display()),
     );
     assert_eq!(ok(&cli, "cat /below/g"), "b");
+}
+
+#[test]
+fn a_split_does_not_reuse_snapshot_numbers() {
+    let home = Home::new();
+    let node = home.start();
+    all(
+        &node.cli(),
+        "write -p /co/eng/ml/f 1; snapshots create /co/eng top; snapshots create /co/eng/ml inner; \
+         zones split /co; zones split /co/eng",
+    );
+    for path in ["/co/eng", "/co/eng/ml"] {
+        let request = json!({ "workspace_path": path });
+        let made = node.http().rpc("workspace_snapshot", &request);
+        assert_eq!(made["result"]["snapshot_number"], 2, "{path}: {made}");
+    }
 }

@@ -34,6 +34,7 @@ impl History {
         let (old, new) = (Arc::clone(&self.old), Arc::clone(&self.new));
         let (view, copy) = (old.view(At::Latest).await?, new.view(At::Latest).await?);
         self.copy_snapshots(view, zone).await?;
+        self.copy_snapshot_counters(view).await?;
         self.copy_marks(view, copy).await?;
         for (ino, known) in &self.inodes {
             let op = match (known.is_dir, known.is_named) {
@@ -99,6 +100,21 @@ impl History {
                 Op::Put(row.key, records::encode(&part)),
             ];
             self.writer.push_together(ops).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies the last snapshot number of each directory, so that no number is used twice.
+    async fn copy_snapshot_counters(&mut self, view: View<'_>) -> Result<()> {
+        // These keys have a tag, a directory and a number, which is 0 for the counter.
+        let tag = keys::numbered_snapshot(0, 0).slice(..1);
+        let mut rows = view.scanner(KeyRange::prefix(tag), PAGE);
+        while let Some(row) = rows.next_row().await? {
+            let directory = keys::last_number(&row.key[..row.key.len().saturating_sub(8)]);
+            if keys::last_number(&row.key) == 0 && self.has(directory) {
+                let key = keys::numbered_snapshot(self.number(directory), 0);
+                self.writer.push(Op::Put(key, row.value.bytes)).await?;
+            }
         }
         Ok(())
     }
