@@ -115,8 +115,7 @@ impl Work<'_> {
                 conflicts.entry(ino).or_default().insert(cause);
                 staying.leave(choice, ino, &cause);
             }
-            let mut plan = Plan::new(classified, rows, &staying);
-            self.leave_deleted(&mut plan, rows, classifier);
+            let mut plan = self.plan_changes(classified, rows, &staying, classifier);
             let is_overruled = |ino: u64| choice.is_chosen(ino) && !staying.is_named(ino);
             plan.take_other_names(tx, (rows, classified), is_overruled)
                 .await?;
@@ -169,21 +168,23 @@ impl Work<'_> {
         }
     }
 
-    /// Drops the changes to inodes that we deleted and that get no name back. They came with a tree that
-    /// we copied or brought back, and stay deleted with it.
-    fn leave_deleted<F: Fn(Revision) -> bool>(
+    /// Plans the changes, except those to inodes that we deleted and that get no name back. They came with a
+    /// tree that we copied or brought back, and stay deleted with it.
+    fn plan_changes<F: Fn(Revision) -> bool>(
         &self,
-        plan: &mut Plan,
+        classified: &Classified,
         rows: &Rows,
+        staying: &Exclusions<'_>,
         classifier: &Classifier<'_, F>,
-    ) {
-        if self.ours.is_restore() {
-            return;
+    ) -> Plan {
+        let mut plan = Plan::new(classified, rows, staying);
+        if !self.ours.is_restore() {
+            plan.inodes.retain(|ino, _| {
+                let inode = &rows.inodes[ino];
+                plan.moves.contains_key(ino) || inode.is_there() || !classifier.has_stayed(inode)
+            });
         }
-        plan.inodes.retain(|ino, _| {
-            let inode = &rows.inodes[ino];
-            plan.moves.contains_key(ino) || inode.is_there() || !classifier.has_stayed(inode)
-        });
+        plan
     }
 
     /// Groups the inodes between which our writes have passed a name.
