@@ -58,8 +58,8 @@ impl Closing {
         _ = self.wake.try_send(());
     }
 
-    /// Closes the waiting handles now. Otherwise the node would take their files to be open for a
-    /// minute after an unmount.
+    /// Closes the waiting handles now. Without this at an unmount, the node would take their files to
+    /// be open for a minute.
     pub(crate) async fn drain(&self) {
         _ = timeout(DRAIN_TIMEOUT, self.queue.send()).await;
     }

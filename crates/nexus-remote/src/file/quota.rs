@@ -59,6 +59,8 @@ impl OpenFile {
             return Ok(());
         }
         self.send(state, Finish::Nothing).await?;
+        // A deleted file takes its space until the node knows that it is closed.
+        self.shared.open.closing.drain().await;
         let open = |_| self.inodes.open(self.ino, false, 0);
         let opened = with_retries(self.shared.patience, open).await?;
         if let Some(handle) = opened.handle {
