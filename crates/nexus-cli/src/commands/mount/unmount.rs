@@ -5,8 +5,9 @@ use std::fs;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
-use nexus_client::{Error, Result};
+use nexus_client::{Error, Kind, Result};
 use rustix::io::Errno;
 use rustix::mount::UnmountFlags;
 use serde_json::json;
@@ -19,13 +20,23 @@ use crate::io::io_error;
 const NAME: &[u8] = b"nexus";
 /// The maximum number of symbolic links to follow.
 const LINKS_MAX: usize = 40;
+/// How long a busy mount is retried. It can stay busy for a moment after its last file was closed.
+const BUSY_MAX: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl Umount {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let directory = mounted_at(&self.directory)?;
-        match rustix::process::geteuid().is_root() {
-            true => unmount(&directory, self.lazy)?,
-            false => unmount_as_user(&directory, self.lazy)?,
+        let attempt = || match rustix::process::geteuid().is_root() {
+            true => unmount(&directory, self.lazy),
+            false => unmount_as_user(&directory, self.lazy),
+        };
+        let started = Instant::now();
+        while let Err(error) = attempt() {
+            if error.kind() != Kind::Conflict || started.elapsed() >= BUSY_MAX {
+                return Err(error);
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         let directory = directory.display().to_string();
         app.out
