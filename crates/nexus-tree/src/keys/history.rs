@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Revision};
 
-use super::Key;
+use super::{Key, two_numbers};
 
 pub fn snapshot(name: &str) -> Bytes {
     Key::tag(b'g', name.len()).text(name).done()
@@ -27,6 +27,16 @@ pub fn parse_snapshot(key: &[u8]) -> nexus_kernel::Result<&str> {
 
 pub fn numbered_snapshot(directory: u64, number: u64) -> Bytes {
     Key::tag(b'G', 16).number(directory).number(number).done()
+}
+
+pub fn all_numbered_snapshots() -> KeyRange {
+    KeyRange::prefix(&b"G"[..])
+}
+
+/// Extracts the directory and the number from the key of a numbered snapshot. Number 0 is the
+/// directory's counter.
+pub fn parse_numbered_snapshot(key: &[u8]) -> Option<(u64, u64)> {
+    two_numbers(key.get(1..)?)
 }
 
 /// Returns the key prefix with which a commit pins its own revision.

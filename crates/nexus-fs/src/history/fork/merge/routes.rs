@@ -10,6 +10,7 @@ use nexus_kernel::Result;
 use super::sides::Sides;
 use crate::forks::part_of;
 use crate::keys;
+use crate::records::unreadable;
 
 /// The number of rows read at a time.
 const PAGE: usize = 100;
@@ -40,9 +41,9 @@ impl Sides<'_> {
         let mut neighbours: HashMap<Side, Vec<Side>> = HashMap::new();
         let mut rows = self.view.scanner(keys::all_merges(), PAGE);
         while let Some(row) = rows.next_row().await? {
-            // The key has two bytes of tag, the fork and the target.
-            let from = Side::Fork(keys::last_number(row.key.get(..10).unwrap_or_default()));
-            let into = Side::of(keys::last_number(&row.key));
+            let (from, into) =
+                keys::parse_merged(&row.key).ok_or_else(|| unreadable("key of a merge"))?;
+            let (from, into) = (Side::Fork(from), Side::of(into));
             if (from, into) != (fork, target) {
                 neighbours.entry(from).or_default().push(into);
                 neighbours.entry(into).or_default().push(from);

@@ -106,12 +106,11 @@ impl History {
 
     /// Copies the last snapshot number of each directory, so that no number is used twice.
     async fn copy_snapshot_counters(&mut self, view: View<'_>) -> Result<()> {
-        // These keys have a tag, a directory and a number, which is 0 for the counter.
-        let tag = keys::numbered_snapshot(0, 0).slice(..1);
-        let mut rows = view.scanner(KeyRange::prefix(tag), PAGE);
+        let mut rows = view.scanner(keys::all_numbered_snapshots(), PAGE);
         while let Some(row) = rows.next_row().await? {
-            let directory = keys::last_number(&row.key[..row.key.len().saturating_sub(8)]);
-            if keys::last_number(&row.key) == 0 && self.has(directory) {
+            if let Some((directory, 0)) = keys::parse_numbered_snapshot(&row.key)
+                && self.has(directory)
+            {
                 let key = keys::numbered_snapshot(self.number(directory), 0);
                 self.writer.push(Op::Put(key, row.value.bytes)).await?;
             }
