@@ -20,7 +20,8 @@ use crate::io::io_error;
 const NAME: &[u8] = b"nexus";
 /// The maximum number of symbolic links to follow.
 const LINKS_MAX: usize = 40;
-/// How long a busy mount is retried. It can stay busy for a moment after its last file was closed.
+/// How long a busy mount is retried. After another client has renamed a directory, the mount itself looks up the
+/// new path, and is busy for that moment.
 const BUSY_MAX: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
