@@ -31,6 +31,7 @@ mod diffs;
 mod discard;
 mod engine;
 mod exclusions;
+mod exposure;
 mod files;
 mod finalise;
 mod force;

@@ -112,6 +112,8 @@ impl TreeCheck<'_, '_> {
             } else {
                 let problem = self.of_gain(*ino, moves, &mut now, &mut after).await?;
                 findings.problems.extend(problem);
+                let problem = Box::pin(self.of_new_readers(*ino, moves, &mut now, &mut after));
+                findings.problems.extend(problem.await?);
             }
         }
         for ino in self.plan.moves.keys().chain(self.plan.inodes.keys()) {
