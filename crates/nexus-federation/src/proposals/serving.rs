@@ -74,7 +74,8 @@ fn check_starts_no_run(request: &AnyRequest) -> Result<()> {
     if name.is_some_and(run_forks::is_name) {
         return Err(Error::unsupported(
             "a key that can only propose cannot start a run or a sandbox on a node; run the command \
-             in a mount (`nexus mount`), where its changes become part of the proposal",
+             in a mount (`nexus mount`) or a folder (`nexus run --in-folder`), where its changes become \
+             part of the proposal",
         ));
     }
     Ok(())

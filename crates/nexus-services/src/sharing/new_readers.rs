@@ -20,7 +20,7 @@ impl Shares {
         let found = self.new_readers(from, to, is_directory).await?;
         let warnings = found.into_iter().map(|NewReaders { path, readers }| {
             let new = readers.join(", ");
-            format!("{path} can now be read by {new}; use `nexus undo --last` to revert this")
+            format!("{path} can now be read by {new}; to revert this, find the change with `nexus log` and undo it")
         });
         Ok(shortened(warnings.collect()))
     }

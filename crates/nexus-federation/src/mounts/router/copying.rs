@@ -152,7 +152,9 @@ impl Router {
         }
         let warning = warning(who, [before, after], to)?;
         let (readers, _) = warning.rsplit_once(", because")?;
-        Some(format!("{readers}; use `nexus undo --last` to revert this"))
+        Some(format!(
+            "{readers}; to revert this, find the change with `nexus log` and undo it"
+        ))
     }
 
     /// Returns the access rules of a path, or of the nearest directory above it that exists.
