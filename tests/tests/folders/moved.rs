@@ -29,6 +29,43 @@ fn changes_follow_a_renamed_directory_and_stay_restricted() {
 }
 
 #[test]
+fn changes_do_not_follow_out_of_a_restricted_directory() {
+    let home = Home::new();
+    let node = home.start();
+    let (cli, http) = (node.cli(), node.http());
+    put(
+        &node,
+        &[("hr/d/c", "c\n"), ("hr/f", "f\n"), ("hr/g", "g\n")],
+    );
+    let eve = node.cli_with(&nexus(&cli, "keys create eve --rights read-write"));
+    nexus(&cli, "restrict /p/hr");
+    let local = Local::of(&cli);
+    nexus(&cli, "mkdir /p/hr/in");
+    for (from, to) in [("hr/d", "d"), ("hr/f", "f"), ("hr/g", "hr/in/g")] {
+        let body = json!({"from": format!("/p/{from}"), "to": format!("/p/{to}")});
+        http.post("/api/v2/rename", &body).ok();
+    }
+    local.sh("echo secret | tee -a hr/d/c hr/d/new hr/f hr/g");
+    for words in ["push", "sync"] {
+        assert!(
+            local
+                .ends(&cli, words, 4)
+                .paths("conflicts")
+                .contains(&"hr/d")
+        );
+        let seen = Local::of(&eve).files();
+        assert_eq!([&seen["d/c"], &seen["f"]], ["c\n", "f\n"]);
+        assert!(seen.values().all(|text| !text.contains("secret")));
+    }
+    let files = local.files();
+    assert_eq!(
+        [&files["hr/d/new"], &files["hr/f"]],
+        ["secret\n", "f\nsecret\n"]
+    );
+    assert_eq!(on_node(&http)["hr/in/g"], "g\nsecret\n");
+}
+
+#[test]
 fn a_removed_directory_is_created_again_only_on_request() {
     let home = Home::new();
     let node = home.start();

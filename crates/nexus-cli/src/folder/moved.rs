@@ -1,12 +1,14 @@
 //! Deals with local changes to what the node has renamed, removed or replaced.
 //!
-//! Roles belong to a directory, and not to its path. Changes therefore follow a rename. They go neither
-//! into a directory that is created again nor into a replacement, which could be open to more people.
+//! Roles belong to a directory, and not to its path. Changes therefore follow a rename, unless more people
+//! could then read them. For the same reason, they go neither into a directory that is created again nor into
+//! a replacement.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
 
-use nexus_client::Result;
+use nexus_api::{GetSharing, Sharing, ask};
+use nexus_client::{Kind, Result};
 
 use super::disk::{changed_meanwhile, on_disk};
 use super::plan::{Action, Plan, Step};
@@ -14,9 +16,9 @@ use super::renamed::Waiting;
 use super::state::zone_of;
 use super::tree::{
     DIRECTORY, Entry, Item, Side, Tree, ancestors, below, is_in_skipped, move_subtree, name,
-    upwards,
+    parent, upwards,
 };
-use super::{Direction, Folder, Options};
+use super::{Direction, Folder, Options, is_fatal};
 
 const GONE: &str = "the node has removed or moved this directory, so your changes in it are not sent; \
                     move them elsewhere, or add --recreate-directories to create it again, without \
@@ -141,19 +143,57 @@ impl Folder {
 
     /// Renames what has local changes and was renamed on the node, except in the directories that the user
     /// has `renamed`. Returns whether there was any.
-    pub(super) fn follow_renames(&mut self, renamed: &HashSet<&str>) -> bool {
+    pub(super) async fn follow_renames(&mut self, renamed: &HashSet<&str>) -> Result<bool> {
         let mut has_moved = false;
         for (from, to) in self.renamed_on_node() {
             let waits = upwards(&from)
                 .chain(upwards(&to))
                 .any(|it| renamed.contains(it));
-            // If a rename fails, the plan reports a conflict at the old path.
-            if !waits && self.can_follow(&from, &to) && self.rename_here(&from, &to).is_ok() {
+            if waits || !self.can_follow(&from, &to) {
+                continue;
+            }
+            // What does not follow becomes a conflict at the old path.
+            if self.gains_readers(&from, &to).await? {
+                self.report.warnings.insert(format!(
+                    "the node has moved {from} to {to}, where more people may read it, so your changes \
+                     do not follow; move them there yourself if that is intended"
+                ));
+            } else if self.rename_here(&from, &to).is_ok() {
                 self.record_rename(from, to);
                 has_moved = true;
             }
         }
-        has_moved
+        Ok(has_moved)
+    }
+
+    /// Returns whether a rename on the node has given an entry more readers, or may have.
+    async fn gains_readers(&self, from: &str, to: &str) -> Result<bool> {
+        if parent(from) == parent(to) {
+            return Ok(false);
+        }
+        let [before, after, own] = [parent(from), parent(to), to].map(|it| self.rules_for(it));
+        match futures::future::try_join3(before, after, own).await {
+            // The roles above a restricted directory do not apply in it.
+            Ok((before, after, own)) => Ok(own.restricted_at.as_ref() != Some(&own.path)
+                && !before.new_readers(&after).is_empty()),
+            Err(error) if is_fatal(&error) => Err(error),
+            Err(_) => Ok(true),
+        }
+    }
+
+    /// Returns the access rules of a path on the node, or of the nearest directory above it that exists.
+    async fn rules_for(&self, mut path: &str) -> Result<Sharing> {
+        loop {
+            let request = ask!(GetSharing {
+                path: self.on_node(path)
+            });
+            match self.client.call(request).await {
+                Err(error) if error.kind() == Kind::NotFound && !path.is_empty() => {
+                    path = parent(path);
+                }
+                rules => return rules,
+            }
+        }
     }
 
     /// Returns old and new paths with the same inode on the node, directories before their contents.

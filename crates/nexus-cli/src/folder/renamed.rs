@@ -140,7 +140,7 @@ impl Folder {
         let mut refused: HashSet<String> = HashSet::new();
         loop {
             let renames = directory_renames(&self.state.tree);
-            if !self.adopt_renames(&renames) && !self.follow_renames(&ends(&renames)) {
+            if !self.adopt_renames(&renames) && !self.follow_renames(&ends(&renames)).await? {
                 let tree = &self.state.tree;
                 let moves = next_renames(tree, &renames, |it| {
                     pushes && !refused.contains(&it.1) && can_send(tree, it, recreates)
