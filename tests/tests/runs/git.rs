@@ -72,10 +72,20 @@ fn a_branch_that_has_not_moved_follows_the_run_and_the_index_matches() {
 }
 
 #[test]
+fn a_keep_says_that_a_commit_which_an_undo_has_left_is_already_there() {
+    check(
+        r#"agent r 'echo agent >> a; git commit -qam agent'; nexus run keep r
+        echo mine >> c; git commit -qm mine c; nexus run undo r --skip-conflicts; clean "M a"
+        has "$(nexus run keep r)" "already has the run's commits"; git checkout -q a; has "$(cat a)" agent"#,
+    );
+}
+
+#[test]
 fn keeping_as_a_branch_changes_no_file() {
     check(
         r#"agent r 'echo agent >> a; git commit -qam agent; rm -r d; mkdir n; echo x > "n/a b"; chmod +x b; ln -s a link; echo x > built; echo x > ~/.rc'
-        echo mine >> c; has "$(nexus run keep r --branch)" "git merge nexus/r"; clean "M c"
+        echo mine >> c; said=$(nexus run keep r --branch); has "$said" "git merge nexus/r"; clean "M c"
+        has "$said" "would not commit them: built, ~/.rc; keep them"
         same "$(subjects) / $(changed nexus/r)" "one / M b D d/e A link A n/a b"
         test ! -e built; test ! -e ~/.rc; agent r 'echo y >> "n/a b"'; nexus run keep r --branch
         same "$(git show "nexus/r:n/a b" | xargs) $(git branch | wc -l)" "x y 2"

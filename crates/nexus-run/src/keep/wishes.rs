@@ -19,6 +19,9 @@ use crate::run::{Run, Selection};
 use crate::stage::{Change, Entry, Set};
 use crate::{git, sqlite};
 
+/// The number of paths that a note names.
+const NAMED_MAX: usize = 10;
+
 #[derive(Default)]
 pub(super) struct Wishes {
     pub(super) pending: Vec<PendingChange>,
@@ -134,7 +137,7 @@ impl Run {
         let stage = &self.state.stage;
         let pins = self.selected_repositories(selection, as_branch)?;
         let mut wishes = self.merge_repositories(&pins, as_branch)?;
-        let mut wanted = Vec::new();
+        let (mut wanted, mut off_branch) = (Vec::new(), Vec::new());
         for (path, entry) in stage.entries() {
             if wishes
                 .repositories
@@ -160,7 +163,10 @@ impl Run {
                 }
                 // Commits may refer to the large files that are stored here.
                 Some((top, _)) => !as_branch || path.starts_with(top.join("lfs")),
-                None if as_branch => false,
+                None if as_branch => {
+                    off_branch.push(change.clone());
+                    false
+                }
                 None => {
                     let makes_directory =
                         is_directory(change.to.as_ref()) && !is_directory(change.from.as_ref());
@@ -189,7 +195,28 @@ impl Run {
             }
         }
         self.add_files(wanted, selection, &mut wishes)?;
+        wishes.notes.extend(self.note_off_branch(off_branch)?);
         Ok(wishes)
+    }
+
+    /// Names the changes that a keep as a branch leaves in the run, which a drop would then discard.
+    fn note_off_branch(&self, changes: Vec<Change>) -> Result<Option<String>> {
+        if changes.is_empty() {
+            return Ok(None);
+        }
+        let lines = self.summarize(changes.into_iter())?.lines;
+        let mut paths = Vec::from_iter(lines.into_iter().map(|line| line.path));
+        if paths.len() > NAMED_MAX {
+            let more = paths.drain(NAMED_MAX..).len();
+            paths.push(format!("and {more} more"));
+        }
+        Ok((!paths.is_empty()).then(|| {
+            format!(
+                "not on the branch, because git would not commit them: {}; keep them with: nexus run keep {} PATH",
+                paths.join(", "),
+                self.name
+            )
+        }))
     }
 
     fn add_files(

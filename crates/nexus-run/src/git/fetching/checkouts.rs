@@ -313,6 +313,11 @@ impl<'a> CheckoutMerge<'a> {
         if let Some(commit) = &self.real_head.commit
             && own.is_ancestor(&tip, commit)?
         {
+            fetched.notes.push(
+                "your checkout already has the run's commits, so its files stay as they are; \
+                 `git status` shows where they differ"
+                    .to_owned(),
+            );
             return Ok(());
         }
         let has_tip = |name: &&String| !self.as_branch && refs.value(name) == Some(&tip);
