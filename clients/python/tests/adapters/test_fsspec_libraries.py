@@ -142,6 +142,25 @@ def test_a_key_for_one_folder_gives_the_results_of_memory(story, folder):
     assert list(story(folder.as_uri())) == expected
 
 
+@pytest.mark.parametrize(
+    "overwrite",
+    [
+        lambda url: zarr.create_array(url, data=GRID, overwrite=True),
+        lambda url: dask.dataframe.from_pandas(TABLE, npartitions=2).to_parquet(url, overwrite=True),
+    ],
+)
+@pytest.mark.usefixtures("fs")
+def test_an_overwritten_dataset_stays_restricted(nx, root, overwrite):
+    overwrite(root.as_uri())
+    (root / "old").write_text("old")
+    nx.restrict(root)
+    with pytest.warns(UserWarning, match="because it is restricted"):
+        overwrite(root.as_uri())
+    assert nx.who(root).restricted_at == str(root)
+    assert list(root.iterdir())
+    assert not (root / "old").exists()
+
+
 @pytest.mark.parametrize("scheduler", SCHEDULERS)
 def test_a_session_covers_the_workers_of_dask_and_zarr(fs, nx, root, scheduler):
     url = root.as_uri()

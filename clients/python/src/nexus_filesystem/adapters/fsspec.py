@@ -331,9 +331,27 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         if recursive and maxdepth is None:
             for top in _topmost(self.expand_path(path)):
-                self.client.remove(self._removable(top), recursive=True)
+                self._remove_tree(self._removable(top))
         else:
             super().rm(path, recursive, maxdepth)
+
+    def _remove_tree(self, path: str) -> None:
+        """Only empties a restricted directory. Libraries overwrite a dataset by removing its directory and creating it
+        again, which would open it to more people."""
+        if not self._is_restricted(path):
+            self.client.remove(path, recursive=True)
+            return
+        for entry in list(self.client.scandir(path)):
+            self.client.remove(entry.path, recursive=True)
+        warnings.warn(f"{path} stays as an empty directory, because it is restricted; use `rmdir`", stacklevel=3)
+
+    def _is_restricted(self, path: str) -> bool:
+        """Returns whether a directory has a restriction or a denial of its own."""
+        if self.client.stat(path, no_follow=True).kind != "directory":
+            return False
+        rules = self.client.who(path)
+        is_denied = any(it.role == "denied" and it.path == rules.path for it in rules.grants)
+        return is_denied or rules.restricted_at == rules.path
 
     def _open(
         self,
