@@ -219,7 +219,9 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
 
     fn inode(&self, rows: &InodeRows, restore_times: bool) -> ClassifiedInode {
         let content = rows.timeline.side(Contents::of);
-        let mut contents = self.value(rows, &content);
+        let mut contents = self
+            .reverted_over_others(&content)
+            .unwrap_or_else(|| self.value(rows, &content));
         if let WriteStatus::Touched { by, .. } = &mut contents
             && let Some((last, left @ Some(_))) =
                 content.writes.iter().rfind(|(by, _)| (self.ours)(*by))
@@ -255,6 +257,23 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
             merged: None,
             contents,
         }
+    }
+
+    /// Returns the status of a content that is as before only because we also took out the changes of
+    /// others, as `git checkout` does. An undo must bring those back.
+    fn reverted_over_others(
+        &self,
+        content: &Timeline<Known<Contents>>,
+    ) -> Option<WriteStatus<Known<Contents>>> {
+        let (last, now) = content.writes.last()?;
+        if now.is_none() || *now != content.before || !(self.ours)(*last) {
+            return None;
+        }
+        let standing = self.raw_standing(content);
+        let mut others = standing.conflicts().iter();
+        others
+            .any(|by| self.is_foreign_change(*by))
+            .then_some(standing)
     }
 
     fn purged_metadata(&self, rows: &InodeRows) -> Vec<(String, Option<Bytes>)> {
