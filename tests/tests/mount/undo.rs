@@ -51,3 +51,42 @@ fn a_whole_save_is_undone_a_backup_is_named_and_an_unsure_file_is_a_conflict() {
     ok(&team.lead, "undo --session offer --on-conflict force");
     assert_eq!(ok(&team.lead, "cat /offer"), "a\nb\nc\nd\nANN");
 }
+
+#[test]
+fn a_line_returns_that_an_agent_discarded_together_with_its_own() {
+    let home = Home::new();
+    let node = home.start();
+    let team = Team::of(&node);
+    let script = "git init -q; seq 9 > f; git add f; git commit -qm base";
+    work(&node, &team.ann_key, script);
+    work(&node, &team.coder_key, "sed -i s/2/AGENT/ f");
+    work(&node, &team.ann_key, "sed -i s/8/ANN/ f");
+    work(&node, &team.coder_key, "git checkout -q f");
+    ok(&team.lead, "undo --actor agent:coder --only /f");
+    assert_eq!(ok(&team.lead, "cat /f"), "1\n2\n3\n4\n5\n6\n7\nANN\n9");
+}
+
+#[test]
+fn no_line_returns_to_an_unrelated_file_of_the_same_name() {
+    let home = Home::new();
+    let node = home.start();
+    let team = Team::of(&node);
+    work(&node, &team.ann_key, "seq 9 > f; seq 11 18 > other");
+    work(&node, &team.coder_key, "sed -i 5d f");
+    work(&node, &team.ann_key, "rm f; cp other f");
+    report(&team.lead, "undo --actor agent:coder", INCOMPLETE);
+    work(&node, &team.ann_key, "cmp f other");
+}
+
+#[test]
+fn files_that_pass_through_one_name_stay_apart() {
+    let home = Home::new();
+    let node = home.start();
+    let team = Team::of(&node);
+    work(&node, &team.ann_key, "seq 9 > a");
+    work(&node, &team.coder_key, "sed -i 5d a");
+    let script = "seq 11 19 > b; mv a moving; mv moving c; mv b moving; mv moving d";
+    work(&node, &team.ann_key, script);
+    ok(&team.lead, "undo --actor agent:coder");
+    work(&node, &team.ann_key, "seq 9 | cmp c; seq 11 19 | cmp d");
+}

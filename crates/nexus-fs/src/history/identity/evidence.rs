@@ -45,6 +45,10 @@ impl Identity<'_> {
         evidence.is_prepared &= is.record.size > 0;
         let verdict = if (left.is_some() || !evidence.is_direct) && self.is_scratch(old).await?
             || is.record.links > 1 && !self.was_prepared(&is, filled).await?
+            || evidence.is_moved
+                && !evidence.is_named_after
+                && self.is_passage(old).await?
+                && self.is_passage(new).await?
         {
             Verdict::Different
         } else if let Some(verdict) = evidence.verdict() {
@@ -107,6 +111,16 @@ impl Identity<'_> {
             Some(first) => self.is_scratch(&first).await,
             None => Ok(false),
         }
+    }
+
+    /// Returns whether an inode only passed through a name, in close renames.
+    async fn is_passage(&mut self, tenure: &Tenure) -> Result<bool> {
+        let (ino, Some(end)) = (tenure.entry.ino, tenure.end) else {
+            return Ok(false);
+        };
+        Ok(self.are_close(tenure.since, end).await?
+            && self.state_at(ino, before(tenure.since)).await?.is_some()
+            && self.state_at(ino, end).await?.is_some())
     }
 
     /// Returns whether a moved inode got a name of the other one, directly or by one more move.

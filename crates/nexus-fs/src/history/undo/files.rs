@@ -116,6 +116,13 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
                     continue;
                 }
                 handover.verdict = Verdict::Unsure;
+            } else if handover.verdict == Verdict::Same
+                && handover.freed != handover.filled
+                && self.is_foreign_change(handover.filled)
+                && !identity.is_plain_save(&handover).await?
+            {
+                // Somebody deleted the file, and at once gave its name to an unrelated text.
+                handover.verdict = Verdict::Unsure;
             }
             links.push(handover);
         }
