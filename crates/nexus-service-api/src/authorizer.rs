@@ -150,6 +150,13 @@ pub trait Authorizer: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
+    /// Returns the directories below `directory` that are restricted or denied to someone, each with its
+    /// path and the inodes whose roles apply to it.
+    async fn restricted_below(&self, directory: Target<'_>) -> Result<Vec<(String, Vec<u64>)>> {
+        let _ = directory;
+        Ok(Vec::new())
+    }
+
     /// Returns whether this authorizer applies the same rules to the files in a [run
     /// fork](crate::RunForkPath) as to their originals. If so, a run does not need rights to its
     /// entire directory, because whatever is hidden there is also hidden in the fork.

@@ -359,6 +359,10 @@ impl Authorizer for SharingAuthorizer {
         })
     }
 
+    async fn restricted_below(&self, directory: Target<'_>) -> Result<Vec<(String, Vec<u64>)>> {
+        self.shares()?.restricted_below(directory).await
+    }
+
     async fn new_readers(&self, from: Target<'_>, to: Target<'_>) -> Result<Vec<String>> {
         let found = self.shares()?.new_readers(from, to, false).await?;
         Ok(found.into_iter().flat_map(|it| it.readers).collect())

@@ -25,6 +25,18 @@ impl Shares {
         Ok(shortened(warnings.collect()))
     }
 
+    /// See [`Authorizer::restricted_below`](nexus_service_api::Authorizer::restricted_below).
+    pub(super) async fn restricted_below(
+        &self,
+        top: Target<'_>,
+    ) -> Result<Vec<(String, Vec<u64>)>> {
+        let mut found = self
+            .barriers_below(top.inodes, self.all_barriers()?)
+            .await?;
+        found.retain(|(path, _)| path != top.path);
+        Ok(found)
+    }
+
     /// Returns who gains read access to `to`, and to each restricted directory in it.
     pub(super) async fn new_readers(
         &self,
@@ -44,10 +56,7 @@ impl Shares {
         let originals = fork.map_or_else(|| from.inodes.to_vec(), |fork| fork.originals);
         let mut sources = vec![(from.path.to_owned(), originals)];
         if is_directory && !keeps_roles {
-            let below = self
-                .barriers_below(from.inodes, self.all_barriers()?)
-                .await?;
-            sources.extend(below.into_iter().filter(|(path, _)| path != from.path));
+            sources.extend(self.restricted_below(from).await?);
         }
         // The tree's administrators can read all of a subzone, although restrictions stop their role there.
         let admins = self

@@ -1,5 +1,5 @@
 //! Finds the entries that a merge makes readable by more people, because the fork has moved, linked or copied
-//! them out of a restricted directory. A copy is known by its lineage.
+//! them out of a restricted directory, or has a restriction that the target lacks. A copy is known by its lineage.
 
 use std::collections::HashMap;
 
@@ -15,7 +15,9 @@ use super::plan::Plan;
 use super::sides::Sides;
 use crate::forks::part_of;
 use crate::history::lineage::{DerivedRecord, SourceKind};
+use crate::path::is_within;
 use crate::tx::Tx;
+use crate::types::Ino;
 use crate::{keys, records};
 
 /// The number of a file's latest lineage records that are searched for a copy.
@@ -75,8 +77,49 @@ pub(super) async fn of(plan: &Plan, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<Ve
             found.extend(compare(sides, &from, to).await?);
         }
     }
+    let fork = (sides.fork_path.clone(), sides.fork_chain.clone());
+    let is_changed = |top: &str| plan.changes.iter().any(|it| is_within(&it.path, top));
+    found.extend(of_restricted(tx, sides, fork, &sides.target.path, is_changed).await?);
     found.sort_by(|a: &NewReaders, b| a.path.cmp(&b.path));
     Ok(found)
+}
+
+/// Returns the paths below `to` that are `wanted`, and have more readers than the restricted directories of the same
+/// names below `from`. A run fork has the roles of its origin, so it has no such paths.
+pub(super) async fn of_restricted(
+    tx: &Tx<'_>,
+    sides: &Sides<'_>,
+    (from, inodes): Place,
+    to: &str,
+    wanted: impl Fn(&str) -> bool + Sync,
+) -> Result<Vec<NewReaders>> {
+    let mut found = Vec::new();
+    if sides.part.record.is_run_fork() {
+        return Ok(found);
+    }
+    let (path, inodes) = (from.as_str(), inodes.as_slice());
+    let authorizer = &sides.view.tree.authorizer;
+    for source in authorizer.restricted_below(Target { path, inodes }).await? {
+        let rest = source.0.strip_prefix(from.trim_end_matches('/'));
+        let path = format!("{}{}", to.trim_end_matches('/'), rest.unwrap_or_default());
+        if wanted(&path) {
+            let inodes = nearest_chain(tx, &path).await?;
+            found.extend(compare(sides, &source, (path, inodes)).await?);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the inodes along the part of a path that exists.
+async fn nearest_chain(tx: &Tx<'_>, path: &str) -> Result<Vec<u64>> {
+    let mut chain = vec![Ino::ROOT.0];
+    for name in path.split('/').filter(|name| !name.is_empty()) {
+        let Some((entry, _)) = tx.view().dentry(chain[chain.len() - 1], name).await? else {
+            break;
+        };
+        chain.push(entry.ino);
+    }
+    Ok(chain)
 }
 
 async fn place(tx: &Tx<'_>, path: &str) -> Result<Place> {

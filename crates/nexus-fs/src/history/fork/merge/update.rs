@@ -153,6 +153,9 @@ impl<'r> Job<'r> {
         {
             return Ok(None);
         }
+        if self.session.zone.is_behind(&sides.part).await? {
+            Box::pin(restrictions::check_readers(&tx, &sides)).await?;
+        }
         let planned = Box::pin(self.plan(&mut trial, &sides, &rows, texts)).await;
         let mut outcome = match planned {
             Err(error) if may_be_outdated(&trial, sides.merged, &error).await? => {
