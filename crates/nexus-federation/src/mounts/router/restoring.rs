@@ -15,6 +15,8 @@ use crate::mounts::space::{Point, at_beyond};
 
 const BEFORE_SPLIT: &str = "this directory became a zone after that point, so its files cannot be \
     restored in place; copy them back with `nexus export --at` and `nexus import`";
+const REPLACED: &str = "nothing was restored, because the subzone that had this path has been moved or removed, and \
+    another entry has the path now; restore the directory above it";
 const ALL_LEFT_OUT: &str = "nothing was restored, because the selected paths are in mounted zones \
     that this restore does not include; restore each by its own path";
 
@@ -94,6 +96,7 @@ impl Router {
             }
         }
         if let Some((point, rest)) = inside {
+            self.check_not_replaced(who, &point).await?;
             restore.paths = paths_at(&restore, &rest)?;
             restore.path = rest;
             return self
@@ -127,6 +130,20 @@ impl Router {
         let mut report = self.restore_zones(caller, steps).await?;
         report.remaining.extend(remaining);
         Ok(report)
+    }
+
+    /// Fails if another entry has taken the path of a subzone, because a restore of the subzone would leave that entry.
+    async fn check_not_replaced(&self, who: &Context, point: &Point) -> Result<()> {
+        if !point.mount.is_subzone() || point.mount.is_subfork() || self.space.is_composed() {
+            return Ok(());
+        }
+        let files = point.site.state.files(who);
+        match files.lstat(&point.path, When::Latest).await {
+            Ok(now) if now.ino.0 != point.mount.ino => {
+                Err(Error::conflict(REPLACED).with(ZONE_MOUNT, &point.path))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns whether a mount point has been split off since `when`.
