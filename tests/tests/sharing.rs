@@ -2,6 +2,7 @@
 
 use nexus_tests::{Cli, Home, Node};
 
+mod history;
 mod leaks;
 mod links;
 mod new_readers;

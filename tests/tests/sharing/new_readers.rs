@@ -288,36 +288,3 @@ fn the_administrators_above_a_subzone_are_not_new_readers() {
     let said = copy("b");
     assert!(said.contains("bob") && !said.contains("admins"), "{said}");
 }
-
-#[test]
-fn an_undo_does_not_move_later_work_out_of_a_restricted_directory() {
-    let home = Home::new();
-    let node = home.start();
-    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
-    for line in [
-        "write -p /plans/deep/a open",
-        "write /note open",
-        "write -p /same/a open",
-        "mkdir /hr",
-        "restrict /hr",
-        "--session s mv /plans /hr/plans",
-        "--session s mv /note /hr/note",
-        "--session s mv /same /hr/same",
-        "--session s write /hr/same/a draft",
-        "write /hr/plans/deep/pay secret",
-        "write /hr/note secret",
-        "--session s mv /hr/note /hr/later",
-    ] {
-        ok(&admin, line);
-    }
-    let output = admin.run(["undo", "--session", "s"]);
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(4), "{said}");
-    assert!(said.contains("more people can read"), "{said}");
-
-    ok(&admin, "undo --session s --on-conflict skip");
-    assert_eq!(ok(&bob, "ls /"), "same/");
-    assert_eq!(ok(&bob, "cat /same/a"), "open");
-    ok(&admin, "undo --session s --on-conflict force");
-    assert_eq!(ok(&bob, "cat /plans/deep/pay"), "secret");
-}

@@ -112,8 +112,6 @@ impl TreeCheck<'_, '_> {
             } else {
                 let problem = self.of_gain(*ino, moves, &mut now, &mut after).await?;
                 findings.problems.extend(problem);
-                let problem = Box::pin(self.of_new_readers(*ino, moves, &mut now, &mut after));
-                findings.problems.extend(problem.await?);
             }
         }
         for ino in self.plan.moves.keys().chain(self.plan.inodes.keys()) {
@@ -129,6 +127,8 @@ impl TreeCheck<'_, '_> {
             let problem = self.of_metadata(*ino, &changed.metadata).await?;
             findings.problems.extend(problem);
         }
+        let exposures = Box::pin(self.exposures(&mut now, &mut after)).await?;
+        findings.problems.extend(exposures);
         findings.bound();
         if findings.whole {
             let later = keys::log_between(newest, Revision(u64::MAX - 1));

@@ -1,6 +1,7 @@
 //! Undoes both halves of a move together. One zone brings the old inode back, and the other removes the
 //! new one. If others have changed that since, it is renamed over the old one instead.
-//! What they have added to a moved directory is renamed into the old one.
+//! What they have added to a moved directory is renamed into the old one. Neither happens if more people could then
+//! read their work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,8 +29,8 @@ const MOVED_ON: &str = "a file was moved from here to another zone, and others h
     their move first, choose other files with --only, or force the undo to get a second copy";
 const DELETED: &str = "a file was moved from here to another zone, where others have deleted or replaced \
     it; skipping or forcing this conflict brings it back";
-const TORN: &str = "this directory has returned to another zone without some of what others added; move \
-    the rest with `nexus mv`";
+const TORN: &str = "this directory has returned to another zone without some of what others added; check \
+    who can read it there, and move the rest with `nexus mv`";
 
 /// A zone and one of its revisions.
 type Commit = (String, u64);
@@ -280,15 +281,7 @@ impl Router {
             halves.push((is_old, half));
             moves.selected.insert(commit);
         }
-        let mut edited = Vec::new();
-        for pair in moves.edited(&undo, &plan) {
-            let entry = self.entry_at(who, &pair[1].stay.path, true).await?;
-            edited.extend(
-                entry
-                    .is_some_and(|it| !it.is_dir() && it.links == 1)
-                    .then_some(pair),
-            );
-        }
+        let edited = self.able_to_return(who, moves.edited(&undo, &plan)).await?;
         report_renames(&mut plan, &edited);
         let kept = moves.kept(&undo, &plan);
         moves.add_conflicts(&undo, &mut plan);
@@ -325,6 +318,26 @@ impl Router {
             it.cause != "zone" || it.path.as_ref().is_none_or(|it| !tops.contains(it))
         });
         Ok(report)
+    }
+
+    /// Returns the edited files that a rename can take back, without showing the edits to more people.
+    #[compile_once]
+    async fn able_to_return(
+        &self,
+        who: &Context,
+        edited: Vec<[Described; 2]>,
+    ) -> Result<Vec<[Described; 2]>> {
+        let mut able = Vec::new();
+        for pair in edited {
+            let (to, from) = (&pair[0].stay.path, &pair[1].stay.path);
+            let entry = self.entry_at(who, from, true).await?;
+            if entry.is_some_and(|it| !it.is_dir() && it.links == 1)
+                && self.new_readers_in_tree(who, from, to).await.is_none()
+            {
+                able.push(pair);
+            }
+        }
+        Ok(able)
     }
 
     /// Brings files back before it removes any, so that a failure loses none.
@@ -451,11 +464,9 @@ impl Router {
         for entry in page.entries {
             let to = join(&old, entry.name());
             // An entry that stays keeps the directory, which is reported.
-            if self
-                .move_back(&who, [&entry.path, &to], Replace::Refuse)
-                .await
-                .is_ok()
-            {
+            let widens = self.new_readers_in_tree(&who, &entry.path, &to).await;
+            let paths = [entry.path.as_str(), &to];
+            if widens.is_none() && self.move_back(&who, paths, Replace::Refuse).await.is_ok() {
                 report_rename(report, &entry.path, &to);
             }
         }

@@ -1,0 +1,134 @@
+//! Checks that undos, restores, merges and updates show restricted content to nobody unnoticed.
+
+use nexus_tests::{Cli, Home};
+
+use super::{key, ok};
+
+const CONFLICT: Option<i32> = Some(4);
+
+/// Runs `story` with an administrator, for whom `/p/hr` is restricted, and with a function that returns the files in
+/// which another user can read a secret.
+fn check(is_split: bool, story: impl Fn(&Cli, &dyn Fn() -> String)) {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    all(&admin, "mkdir -p /p/hr; restrict /p/hr");
+    if is_split {
+        ok(&admin, "zones split /p/hr");
+    }
+    story(&admin, &|| {
+        String::from_utf8_lossy(&bob.run(["grep", "-l", "secret", "/"]).stdout).into_owned()
+    });
+}
+
+#[track_caller]
+fn all(cli: &Cli, lines: &str) {
+    lines.split("; ").for_each(|line| _ = ok(cli, line));
+}
+
+#[track_caller]
+fn says(cli: &Cli, line: &str, status: Option<i32>, text: &str) {
+    let output = cli.run(line.split(' '));
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), status, "{line}: {said}");
+    assert!(said.contains(text), "{line}: {said}");
+}
+
+#[test]
+fn an_undo_does_not_move_later_work_out_of_a_restricted_directory() {
+    for is_split in [false, true] {
+        check(is_split, |admin, leaks| {
+            all(
+                admin,
+                "write -p /p/plans/deep/a open; write /p/note open; write -p /p/same/a open; \
+                 --session s mv /p/plans /p/hr/plans; --session s mv /p/note /p/hr/note; \
+                 --session s mv /p/same /p/hr/same; --session s write /p/hr/same/a secret; \
+                 write /p/hr/plans/deep/pay secret; write /p/hr/note secret",
+            );
+            says(admin, "undo --session s", CONFLICT, "/p/hr/note");
+            ok(admin, "undo --session s --on-conflict skip");
+            assert_eq!(leaks(), "");
+            assert_eq!(ok(admin, "cat /p/same/a"), "open");
+            for path in ["/p/hr/plans/deep/pay", "/p/hr/note"] {
+                assert_eq!(ok(admin, &format!("cat {path}")), "secret");
+            }
+            if !is_split {
+                ok(admin, "undo --session s --on-conflict force");
+                assert_eq!(leaks(), "/p/note\n/p/plans/deep/pay\n");
+            }
+        });
+    }
+}
+
+#[test]
+fn restricted_content_does_not_return_to_what_has_been_moved_out() {
+    check(false, |admin, leaks| {
+        all(
+            admin,
+            "write -p /p/hr/d/pay secret; write /p/hr/note secret; \
+             --session removal rm /p/hr/d/pay; --session redaction write /p/hr/note open; \
+             mv /p/hr/d /p/d; mv /p/hr/note /p/note",
+        );
+        for line in [
+            "undo --session removal",
+            "undo --session redaction",
+            "restore /p/hr/d/pay --deleted",
+        ] {
+            says(admin, line, CONFLICT, "more people can read");
+            assert_eq!(leaks(), "", "{line}");
+        }
+        all(admin, "mv /p/d /p/hr/d; undo --session removal");
+        assert_eq!(ok(admin, "cat /p/hr/d/pay"), "secret");
+    });
+}
+
+#[test]
+fn a_merge_warns_of_a_restriction_that_only_the_fork_has() {
+    check(false, |admin, _| {
+        all(
+            admin,
+            "mkdir /p/team; fork /p/team /f; mkdir /f/own; restrict /f/own; write /f/own/pay secret",
+        );
+        for line in ["merge /f --dry-run", "merge /f"] {
+            says(admin, line, Some(0), "everyone with a key");
+        }
+    });
+}
+
+#[test]
+fn an_update_brings_no_restricted_directory_into_an_open_fork() {
+    check(false, |admin, leaks| {
+        all(
+            admin,
+            "mkdir -p /p/team/old; fork /p/team /f; restrict /p/team/old; write /p/team/old/pay secret",
+        );
+        says(admin, "update /f", CONFLICT, "/f/old");
+        all(
+            admin,
+            "restrict /f/old; update /f; mkdir /p/team/new; restrict /p/team/new; write /p/team/new/pay secret",
+        );
+        says(admin, "update /f", CONFLICT, "/f/new");
+        all(admin, "restrict /f; update /f");
+        assert_eq!(ok(admin, "cat /f/new/pay"), "secret");
+        assert_eq!(leaks(), "");
+    });
+}
+
+#[test]
+fn a_restore_does_not_pass_over_the_replacement_of_a_subzone() {
+    check(true, |admin, leaks| {
+        all(
+            admin,
+            "write /p/hr/pay secret; snapshots create /p good; mv /p/hr /p/old; write -p /p/hr/pay new",
+        );
+        says(
+            admin,
+            "restore /p/hr --to good",
+            CONFLICT,
+            "restore the directory above it",
+        );
+        ok(admin, "restore /p --to good");
+        assert_eq!(ok(admin, "cat /p/hr/pay"), "secret");
+        assert_eq!(leaks(), "");
+    });
+}
