@@ -122,6 +122,16 @@ impl Moves {
         pairs
     }
 
+    /// Returns the move of the outermost directory that took an entry along, or else the entry's own.
+    fn outermost<'m>(&'m self, entry: &'m [Described; 2]) -> &'m [Described; 2] {
+        let around = self.pairs.values().filter(|pair| {
+            let mut ends = pair.iter().zip(entry);
+            ends.all(|(top, it)| top.zone == it.zone && is_within(&it.stay.path, &top.stay.path))
+        });
+        let top = around.min_by_key(|[_, new]| new.stay.path.len());
+        top.unwrap_or(entry)
+    }
+
     /// Returns the inode that a file had before the first of its moves.
     fn origin<'m>(&'m self, old: &'m Described) -> &'m Described {
         let earlier =
@@ -281,7 +291,7 @@ impl Router {
             halves.push((is_old, half));
             moves.selected.insert(commit);
         }
-        let edited = self.able_to_return(who, moves.edited(&undo, &plan)).await?;
+        let edited = self.able_to_return(who, &moves, &undo, &plan).await?;
         report_renames(&mut plan, &edited);
         let kept = moves.kept(&undo, &plan);
         moves.add_conflicts(&undo, &mut plan);
@@ -325,12 +335,15 @@ impl Router {
     async fn able_to_return(
         &self,
         who: &Context,
-        edited: Vec<[Described; 2]>,
+        moves: &Moves,
+        undo: &Undo,
+        plan: &UndoReport,
     ) -> Result<Vec<[Described; 2]>> {
         let mut able = Vec::new();
-        for pair in edited {
-            let (to, from) = (&pair[0].stay.path, &pair[1].stay.path);
-            let entry = self.entry_at(who, from, true).await?;
+        for pair in moves.edited(undo, plan) {
+            let entry = self.entry_at(who, &pair[1].stay.path, true).await?;
+            // The roles within a moved directory return with it.
+            let [to, from] = moves.outermost(&pair).each_ref().map(|it| &it.stay.path);
             if entry.is_some_and(|it| !it.is_dir() && it.links == 1)
                 && self.new_readers_in_tree(who, from, to).await.is_none()
             {
