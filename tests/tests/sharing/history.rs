@@ -61,6 +61,25 @@ fn an_undo_does_not_move_later_work_out_of_a_restricted_directory() {
 }
 
 #[test]
+fn a_restriction_returns_from_a_subzone_with_the_work_behind_it() {
+    for restrict in ["restrict /a/own", "restrict /a/own/x"] {
+        check(false, |admin, leaks| {
+            all(
+                admin,
+                "mkdir /a; zones split /a; write -p /p/own/x/f open; --session s mv /p/own /a/own",
+            );
+            ok(admin, restrict);
+            all(
+                admin,
+                "write /a/own/x/f secret; write /a/own/x/g secret; undo --session s",
+            );
+            assert_eq!(ok(admin, "grep -l secret /p/own"), "/p/own/x/f\n/p/own/x/g");
+            assert_eq!(leaks(), "", "{restrict}");
+        });
+    }
+}
+
+#[test]
 fn restricted_content_does_not_return_to_what_has_been_moved_out() {
     check(false, |admin, leaks| {
         all(
@@ -80,6 +99,24 @@ fn restricted_content_does_not_return_to_what_has_been_moved_out() {
         all(admin, "mv /p/d /p/hr/d; undo --session removal");
         assert_eq!(ok(admin, "cat /p/hr/d/pay"), "secret");
     });
+}
+
+#[test]
+fn a_rollback_warns_if_only_a_restricted_directory_had_that_version() {
+    for is_split in [false, true] {
+        check(is_split, |admin, leaks| {
+            all(
+                admin,
+                "write /p/hr/note secret; write /p/hr/note redacted; mv /p/hr/note /p/note; write /p/note later",
+            );
+            let published = admin.run(["rollback", "/p/note", "v2"]);
+            let said = String::from_utf8_lossy(&published.stderr);
+            assert!(published.status.success(), "{said}");
+            assert!(!said.contains("can now be read"), "{said}");
+            assert_eq!(leaks(), "");
+            says(admin, "rollback /p/note v1", Some(0), "everyone with a key");
+        });
+    }
 }
 
 #[test]

@@ -2,13 +2,15 @@
 
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::Action;
+use nexus_service_api::helpers::none_if;
+use nexus_service_api::{Action, Target};
 
 use crate::cache::CachedInode;
 use crate::caller::{ContentRead, ReadKind};
 use crate::cleanup::retention::collected;
 use crate::content::Stored;
 use crate::files::writes::{Extra, REWRITES_MAX, busy};
+use crate::history::identity::before;
 use crate::history::lineage::{Origin, Source, SourceKind};
 use crate::places::gone;
 use crate::session::Session;
@@ -164,18 +166,41 @@ impl Session {
             };
             let content = Stored::of_the_past(&state.record)?;
             let warning = self.rollback_warning(now.ino.0, &state.record, state.since);
-            let warning = Box::pin(warning).await?;
+            let mut warnings = Vec::from_iter(Box::pin(warning).await?);
+            warnings.extend(Box::pin(self.warn_of_new_readers(path, ino, &state)).await?);
             match self.write_stored(path, content, options, extra).await {
                 Err(error)
                     if error.kind() == Kind::Conflict && error.fact("current_etag").is_some() => {}
                 result => {
                     let mut changed = result?;
-                    changed.warnings.extend(warning);
+                    changed.warnings.extend(warnings);
                     return Ok(changed);
                 }
             }
         }
         Err(busy(path))
+    }
+
+    /// Returns a warning if more people can read the file at `path` than the place where a past version last was.
+    async fn warn_of_new_readers(
+        &self,
+        path: &str,
+        ino: Ino,
+        version: &State,
+    ) -> Result<Vec<String>> {
+        let Some(end) = version.end else {
+            return Ok(Vec::new());
+        };
+        let view = self.zone.view(At::Latest).await?;
+        let then = view.as_of(before(end));
+        let Some(was) = none_if(Kind::NotFound, then.path_of(ino.0).await)?.flatten() else {
+            return Ok(Vec::new());
+        };
+        let is = self.find_file(&view, path).await?.place;
+        let [from, to] = [(&*was.0, &*was.1), (&*is.path, &*is.chain)]
+            .map(|(path, inodes)| Target { path, inodes });
+        let authorizer = &view.tree.authorizer;
+        Ok(authorizer.warn_of_new_readers(from, to, false).await)
     }
 
     /// Finds a version of the file that is at `path` now, and admits the caller's read of it.

@@ -24,7 +24,7 @@ pub(crate) struct State {
     pub record: InodeRecord,
     pub since: Revision,
     /// The revision that ended the state, or `None` for the current state.
-    end: Option<Revision>,
+    pub(super) end: Option<Revision>,
 }
 
 /// Walks the states of a file backwards.
@@ -179,7 +179,7 @@ impl<'a> States<'a> {
     }
 
     /// Consumes all states of the next version and returns the oldest, which is the state whose
-    /// commit created the version.
+    /// commit created the version. It has the end of the newest.
     pub(crate) async fn first_of_version(&mut self) -> Result<Option<State>> {
         let Some((_, mut first)) = self.next_state().await? else {
             return Ok(None);
@@ -190,6 +190,7 @@ impl<'a> States<'a> {
             && let Some((_, mut state)) = self.next_state().await?
         {
             state.record.take_content_of(&first.record);
+            state.end = first.end;
             first = state;
         }
         Ok(Some(first))

@@ -177,33 +177,34 @@ impl Router {
             Err(error) if lacks_version(&error) => error,
             done => return done,
         };
-        let options = ReadOptions {
-            version: Some(rollback.version),
-            ..ReadOptions::default()
+        let (who, path) = (&caller.context, rollback.path);
+        let Some(save) = self.earlier_save(who, &path, rollback.version).await? else {
+            return Err(error);
         };
-        let open = OpenFile {
-            path: rollback.path.clone(),
-            options,
-        };
-        let content = self
-            .open_earlier(&caller.context, open)
-            .await?
-            .ok_or(error)?;
+        let content = self.open_save(who, &save, ReadOptions::default()).await?;
+        let (content, was) = content.zip(save.path).ok_or(error)?;
+        let warning = self.new_readers(who, &was, &path).await;
         let options = WriteOptions {
             precondition: Precondition::Exists,
             durability: rollback.durability,
             ..WriteOptions::default()
         };
-        self.write_content(caller, rollback.path, content, options)
-            .await
+        let mut changed = self.write_content(caller, path, content, options).await?;
+        changed.warnings.extend(warning);
+        Ok(changed)
+    }
+
+    #[compile_once]
+    async fn earlier_save(&self, who: &Context, path: &str, version: u64) -> Result<Option<Save>> {
+        let below = version.saturating_add(1);
+        let mut earlier = self.before_moves(who, path, below, 1).await?;
+        Ok(earlier.pop().filter(|it| it.version == Some(version)))
     }
 
     #[compile_once]
     async fn open_earlier(&self, who: &Context, open: OpenFile) -> Result<Option<Content>> {
-        let version = open.options.version;
-        let below = version.unwrap_or_default().saturating_add(1);
-        let mut earlier = self.before_moves(who, &open.path, below, 1).await?;
-        match earlier.pop().filter(|it| it.version == version) {
+        let version = open.options.version.unwrap_or_default();
+        match self.earlier_save(who, &open.path, version).await? {
             Some(save) => self.open_save(who, &save, open.options).await,
             None => Ok(None),
         }
