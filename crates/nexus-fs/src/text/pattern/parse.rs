@@ -53,6 +53,7 @@ pub(super) fn components(glob: &str) -> Result<Vec<Part>> {
         let part = parts.last_mut().expect("there is always a last part");
         match token {
             Token::Literal(c) => part.name.push(c),
+            Token::Slash => part.name.push('/'),
             _ => part.name.push_str(text),
         }
         match token {
@@ -116,7 +117,7 @@ fn tokens(glob: &str) -> Result<Vec<(Token, &str)>> {
             }
             '}' => Token::Close,
             ',' if depth > 0 => Token::Or,
-            '\\' => Token::Literal(chars.next().ok_or_else(|| {
+            '\\' => itself(chars.next().ok_or_else(|| {
                 Error::invalid(
                     "the glob ends in a \\ that escapes nothing; write \\\\ for a literal \
                      backslash",

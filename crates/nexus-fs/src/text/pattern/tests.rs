@@ -153,6 +153,15 @@ fn escapes_are_literal() {
     check("a.c+(d)", "/", &["/a.c+(d)"], &["/abc+(d)", "/a.cc(d)"]);
 }
 
+/// No name contains a slash, so an escaped one separates names too, as in a shell.
+#[test]
+fn an_escaped_slash_separates_names() {
+    check(r"a\/b", "/", &["/a/b"], &["/ab"]);
+    check(r"*\/*.rs", "/", &["/a/b.rs"], &["/b.rs"]);
+    check(r"{a\/b,c}", "/", &["/a/b", "/c"], &["/a"]);
+    assert!(PathPattern::new(r"..\/a", "/x").is_err());
+}
+
 #[test]
 fn the_base_is_literal() {
     check(
