@@ -265,9 +265,11 @@ fn text(first: &str, last: &str) -> Bytes {
     format!("{first}\ntwo\nthree\nfour\nfive\n{last}\n").into()
 }
 
+/// Names a program, as a mount does. Without one, each step of a save stands alone.
 fn in_session(zone: &TestZone, name: &str) -> Session {
     let mut context = Context::system();
     context.session = Some(name.into());
+    context.program = Some("editor[1]".into());
     zone.zone.session(context)
 }
 
