@@ -153,14 +153,16 @@ def is_refused(call, *arguments):
         assert error.errno == errno.ENOSPC, error
         return True
     return False
-def stream(name):
-    fd, written = os.open(name, os.O_CREAT | os.O_WRONLY), hashlib.sha256()
+def stream(fd):
+    written = hashlib.sha256()
     while not is_refused(os.write, fd, piece := os.urandom(1 << 16)):
         written.update(piece)
         assert os.lseek(fd, 0, os.SEEK_CUR) < 1 << 28
     assert is_refused(os.fsync, fd)
-    return fd, written.digest()
-(kept, digest), (dropped, _) = stream("kept"), stream("dropped")
+    return written.digest()
+# A full disk may refuse a new file too, so both are created first.
+kept, dropped = (os.open(name, os.O_CREAT | os.O_WRONLY) for name in ("kept", "dropped"))
+digest, _ = stream(kept), stream(dropped)
 sizes = {it.name: it.stat().st_size for it in os.scandir()}
 assert sizes["kept"] == os.lseek(kept, 0, os.SEEK_CUR), sizes
 os.remove("dropped")
