@@ -161,6 +161,21 @@ def test_an_overwritten_dataset_stays_restricted(nx, root, overwrite):
     assert not (root / "old").exists()
 
 
+@pytest.mark.usefixtures("fs")
+def test_an_array_stays_restricted_when_its_group_is_overwritten(nx, root):
+    def write(*names):
+        group = zarr.open_group(root.as_uri(), mode="w")
+        for name in names:
+            group.create_array(name, data=GRID)
+
+    write("staff/pay", "staff/rooms", "menu")
+    nx.restrict(root / "staff/pay")
+    with pytest.warns(UserWarning, match="staff/pay stays without its files"):
+        write("staff/pay")
+    assert nx.who(root / "staff/pay/zarr.json").restricted_at == str(root / "staff/pay")
+    assert [name for name, _ in zarr.open_group(root.as_uri()).members(max_depth=None)] == ["staff", "staff/pay"]
+
+
 @pytest.mark.parametrize("scheduler", SCHEDULERS)
 def test_a_session_covers_the_workers_of_dask_and_zarr(fs, nx, root, scheduler):
     url = root.as_uri()

@@ -335,20 +335,29 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         else:
             super().rm(path, recursive, maxdepth)
 
-    def _remove_tree(self, path: str) -> None:
-        """Only empties a restricted directory. Libraries overwrite a dataset by removing its directory and creating it
+    def _remove_tree(self, top: str) -> None:
+        """Only empties restricted directories. Libraries overwrite a dataset by removing its directory and creating it
         again, which would open it to more people."""
-        if not self._is_restricted(path):
+        restricted = [path for path in self._directories(top) if self._is_restricted(path)]
+        kept = {str(parent) for path in restricted for parent in PurePosixPath(path).parents}
+        self._remove_except(top, kept.union(restricted))
+        for path in restricted:
+            warnings.warn(f"{path} stays without its files, because it is restricted; use `rmdir`", stacklevel=3)
+
+    def _directories(self, top: str) -> list[str]:
+        if self.client.stat(top, no_follow=True).kind != "directory":
+            return []
+        return [top, *(path for path, stat in entries(self.client, top, recursive=True) if stat.kind == "directory")]
+
+    def _remove_except(self, path: str, kept: set[str]) -> None:
+        if path not in kept:
             self.client.remove(path, recursive=True)
             return
         for entry in list(self.client.scandir(path)):
-            self.client.remove(entry.path, recursive=True)
-        warnings.warn(f"{path} stays as an empty directory, because it is restricted; use `rmdir`", stacklevel=3)
+            self._remove_except(posixpath.join(path, posixpath.basename(entry.path)), kept)
 
     def _is_restricted(self, path: str) -> bool:
         """Returns whether a directory has a restriction or a denial of its own."""
-        if self.client.stat(path, no_follow=True).kind != "directory":
-            return False
         rules = self.client.who(path)
         is_denied = any(it.role == "denied" and it.path == rules.path for it in rules.grants)
         return is_denied or rules.restricted_at == rules.path
