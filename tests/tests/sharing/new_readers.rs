@@ -209,6 +209,36 @@ fn a_merge_and_its_dry_run_warn_of_new_readers() {
 }
 
 #[test]
+fn a_merge_warns_if_its_origin_has_left_a_restricted_directory() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    fill(&admin);
+    for line in [
+        "write -p /p/hr/plans/pay/2027 flat",
+        "fork /p/hr/plans/pay /p/hr/draft",
+        "write /p/hr/draft/2027 cuts",
+        "write -p /p/open/menu soup",
+        "fork /p/open /p/hr/menus",
+        "write /p/hr/menus/menu salad",
+        "mv /p/open /open",
+    ] {
+        ok(&admin, line);
+    }
+    // This origin has the readers that it had when it was forked.
+    assert!(!said(&admin, "merge /p/hr/menus").contains("readable"));
+    ok(&admin, "mv /p/hr/plans /p/plans");
+    ok(&admin, "write /p/plans/pay/2028 flat");
+    ok(&admin, "update /p/hr/draft");
+    for options in [" --dry-run", ""] {
+        let said = said(&admin, &format!("merge /p/hr/draft{options}"));
+        let warning = "makes /p/plans/pay readable by everyone with a key";
+        assert!(said.contains(warning), "{said}");
+    }
+    assert!(!said(&admin, "merge /p/hr/draft").contains("readable"));
+}
+
+#[test]
 fn the_review_and_the_acceptance_of_a_proposal_warn_of_new_readers_and_copied_links() {
     let home = Home::new();
     let node = home.start();

@@ -1,5 +1,6 @@
 //! Finds the entries that a merge makes readable by more people, because the fork has moved, linked or copied
-//! them out of a restricted directory, or has a restriction that the target lacks. A copy is known by its lineage.
+//! them out of a restricted directory, or has a restriction that the target lacks or has moved away from. A copy is
+//! known by its lineage.
 
 use std::collections::HashMap;
 
@@ -18,6 +19,7 @@ use crate::history::lineage::{DerivedRecord, SourceKind};
 use crate::path::is_within;
 use crate::tx::Tx;
 use crate::types::Ino;
+use crate::view::View;
 use crate::{keys, records};
 
 /// The number of a file's latest lineage records that are searched for a copy.
@@ -80,8 +82,35 @@ pub(super) async fn of(plan: &Plan, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<Ve
     let fork = (sides.fork_path.clone(), sides.fork_chain.clone());
     let is_changed = |top: &str| plan.changes.iter().any(|it| is_within(&it.path, top));
     found.extend(of_restricted(tx, sides, fork, &sides.target.path, is_changed).await?);
+    if !plan.changes.is_empty() {
+        found.extend(of_moved_origin(sides).await?);
+    }
     found.sort_by(|a: &NewReaders, b| a.path.cmp(&b.path));
     Ok(found)
+}
+
+/// Returns the target with the readers that the fork lacks, and that a move has given to the origin since it was forked.
+async fn of_moved_origin(sides: &Sides<'_>) -> Result<Option<NewReaders>> {
+    let fork = (sides.fork_path.clone(), sides.fork_chain.clone());
+    let target = (sides.target.path.clone(), sides.target.chain.clone());
+    if sides.part.record.is_run_fork() || sides.target.sibling.is_some() {
+        return Ok(None);
+    }
+    let Some(mut found) = compare(sides, &fork, target.clone()).await? else {
+        return Ok(None);
+    };
+    let at = Some(sides.part.since);
+    let then = View { at, ..sides.view };
+    let Some(mut former) = then.path_of(sides.target.ino).await? else {
+        return Ok(None);
+    };
+    // After a split, the mount point has the origin's roles.
+    former.1.pop();
+    former.1.push(sides.top_of_target());
+    let gained = compare(sides, &former, target).await?;
+    let gained = gained.map(|it| it.readers).unwrap_or_default();
+    found.readers.retain(|reader| gained.contains(reader));
+    Ok((!found.readers.is_empty()).then_some(found))
 }
 
 /// Returns the paths below `to` that are `wanted`, and have more readers than the restricted directories of the same
