@@ -102,6 +102,39 @@ fn restricted_content_does_not_return_to_what_has_been_moved_out() {
 }
 
 #[test]
+fn what_was_open_before_an_undone_move_returns_with_it() {
+    check(false, |admin, leaks| {
+        all(
+            admin,
+            "write /p/note open; write -p /p/d/edited open; write /p/d/removed open; write /p/d/pay open; \
+             --session s mv /p/note /p/hr/note; --session s mv /p/d /p/hr/d; write /p/hr/d/pay secret; \
+             --session s write /p/hr/note secret; --session s write /p/hr/d/edited secret; \
+             --session s rm /p/hr/d/removed; --session s rm /p/hr/d/pay",
+        );
+        says(admin, "undo --session s", CONFLICT, "/d/pay");
+        ok(admin, "undo --session s --on-conflict skip");
+        assert_eq!(leaks(), "");
+        for path in ["/p/note", "/p/d/edited", "/p/d/removed"] {
+            assert_eq!(ok(admin, &format!("cat {path}")), "open");
+        }
+    });
+}
+
+#[test]
+fn only_what_was_deleted_before_its_directory_left_is_a_conflict() {
+    check(false, |admin, leaks| {
+        all(
+            admin,
+            "write -p /p/hr/d/pay secret; --session s rm /p/hr/d/pay; mv /p/hr/d /p/d; \
+             write /p/d/menu soup; --session s rm /p/d/menu",
+        );
+        says(admin, "undo --session s", CONFLICT, "more people can read");
+        ok(admin, "undo --session s --path /p/d/menu");
+        assert_eq!(leaks(), "");
+    });
+}
+
+#[test]
 fn a_rollback_warns_if_only_a_restricted_directory_had_that_version() {
     for is_split in [false, true] {
         check(is_split, |admin, leaks| {

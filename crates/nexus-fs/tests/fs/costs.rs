@@ -326,6 +326,34 @@ async fn each_operation_that_is_undone_takes_one_row() {
     assert_eq!(text(&files, "/a").await, (OPERATIONS - 1).to_string());
 }
 
+/// An undo looks up where a directory was once, not for each of its files.
+#[tokio::test]
+async fn undoing_removals_reads_little_more_if_their_directory_has_moved() {
+    const FILES: usize = 100;
+    let mut calls = Vec::new();
+    for has_moved in [false, true] {
+        let (store, _zone, files) = counting().await;
+        let paths = || (0..FILES).map(|n| format!("/a/b/c/{n}"));
+        for path in paths() {
+            put(&files, &path, "old").await;
+        }
+        let from = files.revision().await.unwrap().next();
+        for path in paths() {
+            files.remove(&path, RemoveOptions::default()).await.unwrap();
+        }
+        let to = files.revision().await.unwrap();
+        if has_moved {
+            let options = MoveOptions::default();
+            files.rename("/a", "/z", options).await.unwrap();
+        }
+        store.take_calls();
+        let undo = UndoOptions::new(UndoWhat::Range { from, to });
+        assert_eq!(files.undo(undo).await.unwrap().operations.len(), FILES);
+        calls.push(store.take_calls());
+    }
+    assert!(calls[1] < calls[0] + FILES, "{calls:?}");
+}
+
 /// Setting metadata reads the keys that a file has once, not for each key that is set.
 #[tokio::test]
 async fn setting_metadata_reads_the_keys_of_a_file_once() {
