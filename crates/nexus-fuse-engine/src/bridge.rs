@@ -5,7 +5,7 @@ use std::future::Future;
 use std::os::fd::OwnedFd;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use fuser::{
     Errno, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyLock,
@@ -125,7 +125,7 @@ impl Bridge {
     }
 
     fn start(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let arrived = Instant::now();
+        let _serving = self.poller.serving();
         // A panic must not end the thread that reads requests. The dropped reply sends EIO.
         let mut task = Box::pin(AssertUnwindSafe(task).catch_unwind());
         let entered = self.runtime.enter();
@@ -134,7 +134,6 @@ impl Bridge {
         if done.is_none() {
             self.spawn(task.map(drop));
         }
-        self.poller.wait(arrived);
     }
 
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {

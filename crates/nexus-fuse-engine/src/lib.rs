@@ -62,6 +62,8 @@ pub use mount::{Mount, NO_FUSE};
 pub use nexus_types::Conflicts;
 pub use nexus_types::PastContent;
 pub use options::{Locks, Options};
+#[doc(hidden)]
+pub use request_poller::RequestPoller;
 pub use volume::{
     Caller, Coverage, MountedVolume, Name, PastState, PastVolume, RenameAcross, Volume, VolumeFile,
 };

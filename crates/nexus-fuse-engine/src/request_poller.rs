@@ -18,7 +18,7 @@ const SOON: Duration = Duration::from_micros(100);
 
 /// Polls for requests on at most one thread at a time.
 #[derive(Default)]
-pub(crate) struct RequestPoller {
+pub struct RequestPoller {
     device: OnceLock<OwnedFd>,
     /// When a thread last started to poll.
     last: Mutex<Option<Instant>>,
@@ -26,14 +26,20 @@ pub(crate) struct RequestPoller {
 
 impl RequestPoller {
     /// Sets the device to poll.
-    pub(crate) fn on(&self, device: OwnedFd) {
+    pub fn on(&self, device: OwnedFd) {
         // A mount is started only once, so the cell is empty.
         let _ = self.device.set(device);
     }
 
+    /// Notes that a request has arrived. Drop the result after the reply, to poll for the next request.
+    #[must_use]
+    pub fn serving(&self) -> impl Drop + '_ {
+        Serving(self, Instant::now())
+    }
+
     /// Polls after handling a request that came at `arrived`. Returns when another request is ready
     /// or the polling time is over.
-    pub(crate) fn wait(&self, arrived: Instant) {
+    fn wait(&self, arrived: Instant) {
         let (Some(device), Some(mut last)) = (self.device.get(), self.last.try_lock()) else {
             return;
         };
@@ -44,6 +50,14 @@ impl RequestPoller {
             // Let other threads use this processor.
             std::thread::yield_now();
         }
+    }
+}
+
+struct Serving<'a>(&'a RequestPoller, Instant);
+
+impl Drop for Serving<'_> {
+    fn drop(&mut self) {
+        self.0.wait(self.1);
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use fuser::{Notifier, SessionACL};
+use nexus_fuse_engine::RequestPoller;
 use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -150,6 +151,8 @@ impl CommandServices<'_> {
             network.published().iter().for_each(|line| self.say(line));
         }
         let notifier = Arc::new(OnceLock::new());
+        let poller = RequestPoller::default();
+        poller.on(device.try_clone().could_not("duplicate", "/dev/fuse")?);
         let served = ViewFilesystem {
             view: Arc::clone(self.view),
             terminal: Mutex::new(self.terminal.cloned()),
@@ -157,6 +160,7 @@ impl CommandServices<'_> {
             sandbox: sandbox.handle()?,
             tunnel: Tunnel::new(self.folder.to_owned()),
             kernel: Arc::clone(&notifier),
+            poller,
         };
         let mut config = fuser::Config::default();
         config.n_threads = Some(THREADS);

@@ -16,6 +16,7 @@ use fuser::{
     RenameFlags, ReplyAttr, ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl,
     ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
+use nexus_fuse_engine::RequestPoller;
 use parking_lot::Mutex;
 
 use super::changing::{Attributes, New};
@@ -40,6 +41,7 @@ pub(crate) struct ViewFilesystem {
     pub(crate) sandbox: Handle,
     pub(crate) tunnel: Tunnel,
     pub(crate) kernel: Arc<OnceLock<Notifier>>,
+    pub(crate) poller: RequestPoller,
 }
 
 impl ViewFilesystem {
@@ -144,6 +146,7 @@ impl ViewFilesystem {
         by: Owner,
         reply: ReplyEntry,
     ) {
+        let _serving = self.poller.serving();
         entry(
             reply,
             self.serve(request, |view| view.make(at.0, at.1, new, mode, by)),
@@ -213,6 +216,7 @@ impl Filesystem for ViewFilesystem {
     }
 
     fn lookup(&self, request: &Request, directory: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let _serving = self.poller.serving();
         let mut to_list = None;
         let found = self.serve(request, |view| {
             let found = view.look_up(directory, name)?;
@@ -241,6 +245,7 @@ impl Filesystem for ViewFilesystem {
     }
 
     fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        let _serving = self.poller.serving();
         attributes(reply, self.serve(request, |view| view.get_attributes(ino)));
     }
 
@@ -263,6 +268,7 @@ impl Filesystem for ViewFilesystem {
         _: bool,
         reply: ReplyAttr,
     ) {
+        let _serving = self.poller.serving();
         let nanos = |time| match time {
             TimeOrNow::SpecificTime(time) => clock::nanos(time),
             TimeOrNow::Now => clock::now(),
@@ -372,6 +378,7 @@ impl Filesystem for ViewFilesystem {
     }
 
     fn unlink(&self, request: &Request, directory: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let _serving = self.poller.serving();
         empty(
             reply,
             self.serve(request, |view| view.remove(directory, name)),
@@ -393,6 +400,7 @@ impl Filesystem for ViewFilesystem {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
+        let _serving = self.poller.serving();
         if !RenameFlags::RENAME_NOREPLACE.contains(flags) {
             return reply.error(Errno::EINVAL);
         }
@@ -405,6 +413,7 @@ impl Filesystem for ViewFilesystem {
     }
 
     fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+        let _serving = self.poller.serving();
         if !self.checks_opens {
             return reply.error(Errno::ENOSYS);
         }
@@ -434,6 +443,7 @@ impl Filesystem for ViewFilesystem {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        let _serving = self.poller.serving();
         let read = |view: &mut View| {
             // Opening the other files could prompt the user, or be logged as refused.
             let counts = offset == 0 && !self.checks_opens;
@@ -476,6 +486,7 @@ impl Filesystem for ViewFilesystem {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        let _serving = self.poller.serving();
         // Write with the view locked, so that no point is created during the write.
         match self.serve(request, |view| view.write(ino, offset, data)) {
             Ok(()) => reply.written(data.len() as u32),
@@ -499,6 +510,7 @@ impl Filesystem for ViewFilesystem {
         after: u64,
         mut reply: ReplyDirectoryPlus,
     ) {
+        let _serving = self.poller.serving();
         let mut add = |place, name: &OsStr, attributes: &FileAttr, lasts: Duration| {
             reply.add(
                 attributes.ino,
