@@ -176,6 +176,19 @@ def test_an_array_stays_restricted_when_its_group_is_overwritten(nx, root):
     assert [name for name, _ in zarr.open_group(root.as_uri()).members(max_depth=None)] == ["staff", "staff/pay"]
 
 
+@pytest.mark.filterwarnings("error:.*because it is restricted")
+def test_the_fork_of_a_subzone_keeps_its_restrictions_until_it_is_removed(fs, nx, root):
+    fs.pipe(f"{root}/origin/zone/pay/old", b"old")
+    nx.restrict(root / "origin/zone/pay")
+    nx.split_zone(root / "origin/zone", name=f"z{root.name[:8]}")
+    nx.fork(root / "origin", root / "fork")
+    with pytest.warns(UserWarning, match="because it is restricted"):
+        zarr.create_array((root / "fork/zone/pay").as_uri(), data=GRID, overwrite=True)
+    assert nx.who(root / "fork/zone/pay", origin=True).origin_restricted
+    fs.rm(f"{root}/fork", recursive=True)
+    assert not (root / "fork").exists()
+
+
 @pytest.mark.parametrize("scheduler", SCHEDULERS)
 def test_a_session_covers_the_workers_of_dask_and_zarr(fs, nx, root, scheduler):
     url = root.as_uri()

@@ -27,7 +27,7 @@ from .. import AsyncNexus, Nexus, NexusPath, Point, errors
 from .._blocking import blocking
 from .._codec import to_text
 from .._sessions import Origin
-from ..models import RenameStepParam, Stat
+from ..models import RenameStepParam, Sharing, Stat
 from ._common import entries, rebased, unless_missing
 from ._fsspec_files import AtomicTransaction, DeferredFile, Opened, VersionFile
 
@@ -338,7 +338,8 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
     def _remove_tree(self, top: str) -> None:
         """Only empties restricted directories. Libraries overwrite a dataset by removing its directory and creating it
         again, which would open it to more people."""
-        restricted = [path for path in self._directories(top) if self._is_restricted(path)]
+        rules = {path: self.client.who(path, origin=True) for path in self._directories(top)}
+        restricted = [path for path, it in rules.items() if _is_restricted(it, rules[top].path)]
         kept = {str(parent) for path in restricted for parent in PurePosixPath(path).parents}
         self._remove_except(top, kept.union(restricted))
         for path in restricted:
@@ -355,12 +356,6 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
             return
         for entry in list(self.client.scandir(path)):
             self._remove_except(posixpath.join(path, posixpath.basename(entry.path)), kept)
-
-    def _is_restricted(self, path: str) -> bool:
-        """Returns whether a directory has a restriction or a denial of its own."""
-        rules = self.client.who(path)
-        is_denied = any(it.role == "denied" and it.path == rules.path for it in rules.grants)
-        return is_denied or rules.restricted_at == rules.path
 
     def _open(
         self,
@@ -527,6 +522,16 @@ def _refuse_data_folders(source: Any, recursive: bool, maxdepth: int | None) -> 
                 raise PermissionError(
                     f"{folder} is a node's data folder, with everybody's files; list the other sources, or name it"
                 )
+
+
+def _is_restricted(rules: Sharing, top: str) -> bool:
+    """Returns whether a directory at or below `top` has a restriction or a denial of its own."""
+    # A private fork shows as restricted. In it, the roles of the originals apply, unless it is removed as a whole.
+    if rules.origin_restricted:
+        return not PurePosixPath(rules.restricted_at or "/").is_relative_to(top)
+    own = [it for it in rules.grants if it.path == rules.path]
+    is_subfork = [it.subject for it in own] == ["system:system"]
+    return any(it.role == "denied" for it in own) or (rules.restricted_at == rules.path and not is_subfork)
 
 
 def _topmost(paths: list[str]) -> list[str]:
