@@ -121,6 +121,66 @@ fn what_was_open_before_an_undone_move_returns_with_it() {
 }
 
 #[test]
+fn a_partial_undo_shows_nothing_that_was_always_restricted() {
+    let carried = "@ mv /p/d /p/hr/e; @ mv /p/hr/x/pay /p/hr/e/pay";
+    let left = "@ mv /p/hr/x/pay /p/hr/pay; @ mv /p/hr/x /p/x";
+    let (skip, taken) = ("--on-conflict skip", "write /p/hr/x/pay new");
+    let stories = [
+        (format!("{carried}; {taken}"), skip),
+        (format!("{carried}; @ rm -r /p/hr/e; {taken}"), skip),
+        (
+            format!("{carried}; @ write /p/hr/e/a edit"),
+            "--path /p/d --on-conflict skip",
+        ),
+        (format!("{left}; write /p/hr/x new"), skip),
+        (format!("{left}; write /p/hr/x new"), "--on-conflict force"),
+        (left.into(), "--path /p/hr --on-conflict skip"),
+        (
+            "@ mv /p/d /p/hr/e; write /p/hr/e/b secret; @ rm -r /p/hr/e".into(),
+            skip,
+        ),
+        (
+            "@ mv /p/d /p/hr/x/e; write /p/hr/x/e/b secret; @ rm -r /p/hr/x".into(),
+            skip,
+        ),
+        (
+            "@ mv /p/d/a /p/hr/a; write /p/hr/a secret; @ rm /p/hr/a".into(),
+            skip,
+        ),
+    ];
+    for (story, options) in stories {
+        check(false, |admin, leaks| {
+            all(admin, "write -p /p/d/a open; write -p /p/hr/x/pay secret");
+            all(admin, &story.replace('@', "--session s"));
+            let output = admin.run(format!("undo --session s {options}").split(' '));
+            assert!(
+                matches!(output.status.code(), Some(0) | CONFLICT),
+                "{story}: {output:?}"
+            );
+            assert_eq!(leaks(), "", "{story}; undo {options}");
+        });
+    }
+}
+
+#[test]
+fn a_deleted_directory_returns_to_its_open_place_unless_others_wrote_in_it() {
+    check(false, |admin, leaks| {
+        all(
+            admin,
+            "write -p /p/d/a open; write /p/hr/pay secret; --session s mv /p/d /p/hr/d; \
+             --session s mv /p/hr/pay /p/hr/d/a; --session s rm -r /p/hr/d; undo --session s",
+        );
+        assert_eq!(ok(admin, "cat /p/d/a"), "open");
+        all(
+            admin,
+            "--session t mv /p/d /p/hr/d; write /p/hr/d/b secret; --session t rm -r /p/hr/d",
+        );
+        says(admin, "undo --session t", CONFLICT, "more people can read");
+        assert_eq!(leaks(), "");
+    });
+}
+
+#[test]
 fn only_what_was_deleted_before_its_directory_left_is_a_conflict() {
     check(false, |admin, leaks| {
         all(

@@ -1,5 +1,5 @@
-//! Keeps an undo from showing content to people who could not read it before: by moving an entry back with the
-//! later work of others, or by restoring content in a place that has been moved since.
+//! Keeps an undo from showing content to people who could not read it before: by moving an entry back with
+//! later work that remains, or by returning an entry or its content to a place that has been moved since.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -10,19 +10,26 @@ use nexus_service_api::helpers::none_if;
 
 use super::conflicts::Cause;
 use super::places::{DirectoryPaths, Found};
-use super::plan::Moves;
 use super::rows::{InodeRows, read_inode};
 use super::structure::{Problem, TreeCheck};
 use crate::history::identity::{Name, before};
+use crate::keys;
 use crate::view::View;
 
 /// The number of names read at a time.
 const PAGE: usize = 1_000;
 
-const MOVES_OUT: &str = "more people can read the place to which this would move back, and others have written to \
-    it since it was moved; move their work away first, or force the undo";
+const MOVES_OUT: &str = "more people can read the place to which this would move back, and it has changes from \
+    after its move that would remain; move that work away first, or force the undo";
 const HAS_MOVED_OUT: &str = "this or its directory has been moved to where more people can read it, and they \
     would see the earlier content; move it back first, or copy that content with `nexus cp --at`";
+
+impl Cause {
+    /// Returns whether the conflict is that content would gain readers.
+    pub(super) fn is_exposure(&self) -> bool {
+        matches!(self.message, Some(MOVES_OUT | HAS_MOVED_OUT))
+    }
+}
 
 /// The inodes on the former paths of directories, each with the revision since which that path had held.
 #[derive(Default)]
@@ -59,9 +66,18 @@ impl TreeCheck<'_, '_> {
     ) -> Result<Vec<Problem>> {
         let (mut problems, mut returning) = (Vec::new(), Vec::new());
         for (ino, moves) in &self.plan.moves {
-            problems.extend(self.of_move(*ino, moves, now, after).await?);
-            if let ([], [name, ..]) = (&moves.lost[..], &moves.gained[..]) {
-                returning.extend(self.first_write_to(name).map(|at| (*ino, at)));
+            for (index, to) in moves.gained.iter().enumerate() {
+                let (from, left) = (moves.lost.get(index), self.first_write_to(to));
+                let moves_out = self.moves_out(*ino, (from, to), now, after).await?;
+                if moves_out
+                    && let Some(by) = self.lasting_write(*ino, left.unwrap_or_default()).await?
+                {
+                    let cause = Cause::explained(Some(by), true, MOVES_OUT);
+                    problems.push(Problem { ino: *ino, cause });
+                }
+                if moves_out || moves.lost.is_empty() {
+                    returning.extend(left.map(|at| (*ino, at)));
+                }
             }
         }
         for (ino, _) in self.plan.inodes.iter().filter(|it| it.1.contents.is_some()) {
@@ -89,27 +105,37 @@ impl TreeCheck<'_, '_> {
         Ok(problems)
     }
 
-    /// Checks that an entry which moves back gains no readers, or has nothing that is new to them.
-    async fn of_move(
+    /// Returns whether an entry gains readers by the name `to`, compared with the name `from` or, if it has been
+    /// deleted, with its last place.
+    async fn moves_out(
         &self,
         ino: u64,
-        moves: &Moves,
+        (from, to): (Option<&Name>, &Name),
         now: &mut DirectoryPaths<'_>,
         after: &mut DirectoryPaths<'_>,
-    ) -> Result<Option<Problem>> {
-        let renames = moves.lost.iter().zip(&moves.gained);
-        for (from, to) in renames.filter(|(from, to)| from.0 != to.0) {
-            if let Some(is) = now.name(from, ino).await?
-                && let Some(will_be) = after.name(to, ino).await?
-                && self.gains_readers(&is, &will_be).await?
-                && let moved = self.first_write_to(to).unwrap_or_default()
-                && let Some(by) = self.foreign_write(ino, moved).await?
-            {
-                let cause = Cause::explained(Some(by), true, MOVES_OUT);
-                return Ok(Some(Problem { ino, cause }));
-            }
+    ) -> Result<bool> {
+        if !from.map_or_else(|| self.has_been_outside(ino, to.0), |from| from.0 != to.0) {
+            return Ok(false);
         }
-        Ok(None)
+        let is = match from {
+            Some(from) => now.name(from, ino).await?,
+            None => None,
+        };
+        let is = match is {
+            Some(is) => Some(is),
+            None => self.tx.view().last_path_of(ino).await?,
+        };
+        match is.zip(after.name(to, ino).await?) {
+            Some((is, will_be)) => self.gains_readers(&is, &will_be).await,
+            None => Ok(false),
+        }
+    }
+
+    /// Returns whether an inode has been in another directory during or since the undone operations.
+    fn has_been_outside(&self, ino: u64, directory: u64) -> bool {
+        let rows = self.rows.inodes.get(&ino);
+        let mut states = rows.into_iter().flat_map(InodeRows::known);
+        states.any(|(state, _)| state.parent != directory)
     }
 
     async fn gains_readers(&self, from: &Found, to: &Found) -> Result<bool> {
@@ -135,8 +161,8 @@ impl TreeCheck<'_, '_> {
         let Some(moved) = first.filter(|moved| *moved < left) else {
             return Ok(false);
         };
-        let by_others = self.foreign_write_to(ino, moved).await?;
-        if by_others.is_some_and(|by| by < left) {
+        let lasting = self.lasting_write_to(ino, moved).await?;
+        if lasting.is_some_and(|by| by < left) {
             return Ok(false);
         }
         let then = self.tx.view().as_of(before(moved));
@@ -162,36 +188,39 @@ impl TreeCheck<'_, '_> {
         let [.., parent, ino] = chain[..] else {
             return Ok(false);
         };
-        let rows = self.rows.inodes.get(&ino);
-        let mut states = rows.into_iter().flat_map(InodeRows::known);
-        if states.any(|(state, _)| state.parent != parent) {
+        if self.has_been_outside(ino, parent) {
             return Ok(true);
         }
         let was = none_if(Kind::NotFound, former.of(parent, then).await)?.flatten();
         Ok(was != Some(&chain[..chain.len() - 1]))
     }
 
-    /// Returns the first foreign write after `since` to an inode itself.
-    async fn foreign_write_to(&self, ino: u64, since: Revision) -> Result<Option<Revision>> {
+    /// Returns the first write after `since` to an inode itself that the plan does not revert.
+    async fn lasting_write_to(&self, ino: u64, since: Revision) -> Result<Option<Revision>> {
         let history = read_inode(self.tx, ino, since, None).await?;
-        let mut writes = history.states.iter().map(|state| state.since);
-        Ok(writes.find(|at| *at > since && !(self.ours)(*at)))
+        let writes = history.states.iter().map(|state| state.since);
+        let stays = self.staying.is_named(ino);
+        for at in writes.filter(|at| *at > since && (stays || !(self.ours)(*at))) {
+            // The rebuilding of a deleted tree changes nothing, and is not logged.
+            if self.tx.view().get(&keys::log(at)).await?.is_some() {
+                return Ok(Some(at));
+            }
+        }
+        Ok(None)
     }
 
-    /// Returns a foreign write after `since` to a file, or to anything in a directory.
-    async fn foreign_write(&self, top: u64, since: Revision) -> Result<Option<Revision>> {
+    /// Returns a write after `since` that the plan does not revert, to a file or to anything in a directory.
+    async fn lasting_write(&self, top: u64, since: Revision) -> Result<Option<Revision>> {
         let (view, mut open) = (self.tx.view(), vec![top]);
         while let Some(ino) = open.pop() {
             self.tx.caller.check_may_continue()?;
-            let Some(inode) = view.inode(ino).await? else {
-                continue;
-            };
-            if inode.revision > since
-                && let Some(by) = self.foreign_write_to(ino, since).await?
+            let inode = view.inode(ino).await?;
+            if inode.as_ref().is_none_or(|it| it.revision > since)
+                && let Some(by) = self.lasting_write_to(ino, since).await?
             {
                 return Ok(Some(by));
             }
-            if inode.record.is_dir() {
+            if inode.is_some_and(|it| it.record.is_dir()) {
                 let mut pages = view.child_pages(ino, PAGE);
                 while let Some(children) = pages.next_page().await? {
                     open.extend(children.iter().map(|child| child.dentry.ino));

@@ -9,6 +9,7 @@ use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::Target;
 use nexus_service_api::helpers::none_if;
 
+use super::conflicts::Cause;
 use super::places::DirectoryPaths;
 use super::rows::{Rows, read_inode, read_metadata, read_name};
 use super::timeline::{IMPLIED, RETURN, Timeline};
@@ -178,6 +179,11 @@ impl Search<'_, '_> {
         let view = self.tx.view();
         let (mut here, mut way) = (directory, Vec::new());
         while !self.found.concerns(here) && self.after.directory(here).await?.found().is_none() {
+            // Reviving the directory in its last place would hide this conflict from the caller.
+            let causes = self.planned.conflicts.get(&here);
+            if causes.into_iter().flatten().any(Cause::is_exposure) {
+                return Ok(());
+            }
             // The entries that a fork inherits cannot be purged, so they would all return.
             let stays = self.now.directory(here).await?.found().is_some()
                 || is_forked(here) && view.inode(here).await?.is_some();
