@@ -117,6 +117,12 @@ fn what_was_open_before_an_undone_move_returns_with_it() {
         for path in ["/p/note", "/p/d/edited", "/p/d/removed"] {
             assert_eq!(ok(admin, &format!("cat {path}")), "open");
         }
+        all(
+            admin,
+            "--session t mv /p/d /p/hr/d; --session t write /p/hr/d/edited new; \
+             --session t mv /p/hr/d /p/d; undo --session t",
+        );
+        assert_eq!(ok(admin, "cat /p/d/edited"), "open");
     });
 }
 

@@ -40,21 +40,24 @@ impl FormerChains {
     async fn of(&mut self, directory: u64, then: View<'_>) -> Result<Option<&[u64]>> {
         let known = self.0.get(&directory);
         if known.is_none_or(|(_, since)| Some(*since) > then.at) {
-            let Some((path, chain)) = then.path_of(directory).await? else {
+            let Some(place) = then.path_of(directory).await? else {
                 return Ok(None);
             };
             let mut since = Revision::ZERO;
-            for (parent, name) in chain
-                .iter()
-                .zip(path.split('/').filter(|it| !it.is_empty()))
-            {
-                let dentry = then.dentry(*parent, name).await?;
+            for (parent, name) in names_on(&place) {
+                let dentry = then.dentry(parent, &name).await?;
                 since = since.max(dentry.map_or(Revision::MAX, |(_, at)| at));
             }
-            self.0.insert(directory, (chain, since));
+            self.0.insert(directory, (place.1, since));
         }
         Ok(self.0.get(&directory).map(|(chain, _)| &chain[..]))
     }
+}
+
+/// Returns each name on a path, with its directory.
+fn names_on((path, chain): &Found) -> impl Iterator<Item = Name> {
+    let names = path.split('/').filter(|name| !name.is_empty());
+    chain.iter().copied().zip(names.map(str::to_owned))
 }
 
 impl TreeCheck<'_, '_> {
@@ -147,7 +150,7 @@ impl TreeCheck<'_, '_> {
         Ok(!readers.is_empty())
     }
 
-    /// Returns whether the state that an entry had until `left` dates from before a move that the plan reverts, when it
+    /// Returns whether the state that an entry had until `left` dates from before one of the undone moves, when it
     /// had the readers that it gets in `place`.
     async fn had_readers_before_move(
         &self,
@@ -155,9 +158,8 @@ impl TreeCheck<'_, '_> {
         place: &Found,
         left: Revision,
     ) -> Result<bool> {
-        let moves = place.1.iter().filter_map(|it| self.plan.moves.get(it));
-        let names = moves.flat_map(|it| &it.gained);
-        let first = names.filter_map(|name| self.first_write_to(name)).min();
+        let writes = names_on(place).filter_map(|name| self.first_write_to(&name));
+        let first = writes.min();
         let Some(moved) = first.filter(|moved| *moved < left) else {
             return Ok(false);
         };
