@@ -145,6 +145,9 @@ impl Hook {
 
     pub(super) async fn call(&self, call: &HookCall) -> Result<Verdict> {
         self.calls.fetch_add(1, Relaxed);
+        if let Target::Plugin(plugin) = &self.target {
+            plugin.await_compiled().await;
+        }
         let answer = async {
             match &self.target {
                 Target::Endpoint(context, endpoint) => {

@@ -23,6 +23,7 @@ use crate::relay::Relay;
 use crate::tree::Wanted;
 
 const COMMAND_WITHIN: Duration = Duration::from_secs(30);
+const COMPILED_WITHIN: Duration = Duration::from_secs(30);
 /// The time limit of a start or a stop, for which the opening or closing of the zone waits.
 const NOTICE_WITHIN: Duration = Duration::from_secs(5);
 
@@ -102,6 +103,14 @@ impl LoadedPlugin {
             self.started.get_or_try_init(|| self.start(&*code)).await?;
         }
         Ok(code)
+    }
+
+    /// Waits until the plugin is compiled, so that this does not count towards a hook's timeout. The call that
+    /// follows reports any failure.
+    pub(crate) async fn await_compiled(self: &Arc<Self>) {
+        if !self.code.initialized() {
+            let _ = tokio::time::timeout(COMPILED_WITHIN, self.ready()).await;
+        }
     }
 
     /// Fails only if a later attempt may succeed. If somebody has changed the component, the enabled one
