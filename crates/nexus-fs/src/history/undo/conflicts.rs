@@ -20,6 +20,8 @@ pub(super) struct Cause {
     /// Whether the cause is that retention has collected the earlier state, instead of a later
     /// operation.
     pub collected: bool,
+    /// Whether the cause is that content would gain readers.
+    pub exposes: bool,
     pub loses: LostWork,
     pub message: Option<&'static str>,
 }
@@ -40,6 +42,7 @@ impl Cause {
         by: None,
         can_force: false,
         collected: true,
+        exposes: false,
         loses: LostWork::Nothing,
         message: None,
     };
@@ -49,6 +52,7 @@ impl Cause {
             by,
             can_force,
             collected: false,
+            exposes: false,
             loses,
             message: None,
         }
@@ -62,6 +66,17 @@ impl Cause {
         Self {
             message: Some(message),
             ..Self::work(by, can_force, LostWork::Nothing)
+        }
+    }
+
+    pub(super) const fn exposure(
+        by: Option<Revision>,
+        can_force: bool,
+        message: &'static str,
+    ) -> Self {
+        Self {
+            exposes: true,
+            ..Self::explained(by, can_force, message)
         }
     }
 }

@@ -24,13 +24,6 @@ const MOVES_OUT: &str = "more people can read the place to which this would move
 const HAS_MOVED_OUT: &str = "this or its directory has been moved to where more people can read it, and they \
     would see the earlier content; move it back first, or copy that content with `nexus cp --at`";
 
-impl Cause {
-    /// Returns whether the conflict is that content would gain readers.
-    pub(super) fn is_exposure(&self) -> bool {
-        matches!(self.message, Some(MOVES_OUT | HAS_MOVED_OUT))
-    }
-}
-
 /// The inodes on the former paths of directories, each with the revision since which that path had held.
 #[derive(Default)]
 struct FormerChains(HashMap<u64, (Vec<u64>, Revision)>);
@@ -75,7 +68,7 @@ impl TreeCheck<'_, '_> {
                 if moves_out
                     && let Some(by) = self.lasting_write(*ino, left.unwrap_or_default()).await?
                 {
-                    let cause = Cause::explained(Some(by), true, MOVES_OUT);
+                    let cause = Cause::exposure(Some(by), true, MOVES_OUT);
                     problems.push(Problem { ino: *ino, cause });
                 }
                 if moves_out || moves.lost.is_empty() {
@@ -96,12 +89,11 @@ impl TreeCheck<'_, '_> {
             if let Some(place) = after.file(ino).await?
                 && let then = self.tx.view().as_of(before(left))
                 && self.may_have_moved(&place, then, &mut former).await?
-                && let Some(was) = none_if(Kind::NotFound, then.path_of(ino).await)?.flatten()
-                && self.gains_readers(&was, &place).await?
+                && self.gains_readers_since(then, ino, &place).await? == Some(true)
                 && !self.had_readers_before_move(ino, &place, left).await?
             {
                 // A restore would override a conflict that can be forced.
-                let cause = Cause::explained(None, false, HAS_MOVED_OUT);
+                let cause = Cause::exposure(None, false, HAS_MOVED_OUT);
                 problems.push(Problem { ino, cause });
             }
         }
@@ -120,13 +112,12 @@ impl TreeCheck<'_, '_> {
         if !from.map_or_else(|| self.has_been_outside(ino, to.0), |from| from.0 != to.0) {
             return Ok(false);
         }
-        let is = match from {
-            Some(from) => now.name(from, ino).await?,
-            None => None,
-        };
-        let is = match is {
-            Some(is) => Some(is),
-            None => self.tx.view().last_path_of(ino).await?,
+        let is = if let Some(from) = from
+            && let Some(place) = now.name(from, ino).await?
+        {
+            Some(place)
+        } else {
+            self.tx.view().last_path_of(ino).await?
         };
         match is.zip(after.name(to, ino).await?) {
             Some((is, will_be)) => self.gains_readers(&is, &will_be).await,
@@ -150,6 +141,20 @@ impl TreeCheck<'_, '_> {
         Ok(!readers.is_empty())
     }
 
+    /// Returns whether an entry has readers in `place` that it lacked in an earlier view, or `None` if it had no
+    /// known path then.
+    async fn gains_readers_since(
+        &self,
+        then: View<'_>,
+        ino: u64,
+        place: &Found,
+    ) -> Result<Option<bool>> {
+        let Some(was) = none_if(Kind::NotFound, then.path_of(ino).await)?.flatten() else {
+            return Ok(None);
+        };
+        self.gains_readers(&was, place).await.map(Some)
+    }
+
     /// Returns whether the state that an entry had until `left` dates from before one of the undone moves, when it
     /// had the readers that it gets in `place`.
     async fn had_readers_before_move(
@@ -168,10 +173,7 @@ impl TreeCheck<'_, '_> {
             return Ok(false);
         }
         let then = self.tx.view().as_of(before(moved));
-        match none_if(Kind::NotFound, then.path_of(ino).await)?.flatten() {
-            Some(was) => Ok(!self.gains_readers(&was, place).await?),
-            None => Ok(false),
-        }
+        Ok(self.gains_readers_since(then, ino, place).await? == Some(false))
     }
 
     /// Returns the first of the undone operations that wrote a name.

@@ -9,7 +9,6 @@ use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::Target;
 use nexus_service_api::helpers::none_if;
 
-use super::conflicts::Cause;
 use super::places::DirectoryPaths;
 use super::rows::{Rows, read_inode, read_metadata, read_name};
 use super::timeline::{IMPLIED, RETURN, Timeline};
@@ -181,7 +180,7 @@ impl Search<'_, '_> {
         while !self.found.concerns(here) && self.after.directory(here).await?.found().is_none() {
             // Reviving the directory in its last place would hide this conflict from the caller.
             let causes = self.planned.conflicts.get(&here);
-            if causes.into_iter().flatten().any(Cause::is_exposure) {
+            if causes.into_iter().flatten().any(|cause| cause.exposes) {
                 return Ok(());
             }
             // The entries that a fork inherits cannot be purged, so they would all return.

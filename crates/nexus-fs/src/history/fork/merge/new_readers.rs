@@ -19,7 +19,6 @@ use crate::history::lineage::{DerivedRecord, SourceKind};
 use crate::path::is_within;
 use crate::tx::Tx;
 use crate::types::Ino;
-use crate::view::View;
 use crate::{keys, records};
 
 /// The number of a file's latest lineage records that are searched for a copy.
@@ -99,8 +98,7 @@ async fn of_moved_origin(sides: &Sides<'_>) -> Result<Option<NewReaders>> {
     let Some(mut found) = compare(sides, &fork, target.clone()).await? else {
         return Ok(None);
     };
-    let at = Some(sides.part.since);
-    let then = View { at, ..sides.view };
+    let then = sides.view.as_of(sides.part.since);
     let Some(mut former) = then.path_of(sides.target.ino).await? else {
         return Ok(None);
     };
