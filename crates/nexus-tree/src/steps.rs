@@ -40,7 +40,7 @@ pub use by_inode::{ByInode, Child, no_such_key};
 pub use helpers::{Slot, set_author};
 pub use link::LINKS_MAX;
 pub use moving::Move;
-pub use remove::{clear_metadata, is_empty, stays_empty, unlink};
+pub use remove::{clear_metadata, drop_name, is_empty, stays_empty, unlink};
 pub use transfer::Transfer;
 pub use write::replace_content;
 

@@ -169,7 +169,8 @@ pub async fn unlink(tx: &mut Tx<'_>, parent: u64, name: &str, dentry: DentryReco
 }
 
 /// Updates an inode's record of its names after one of several names is removed.
-pub(super) async fn drop_name(tx: &mut Tx<'_>, ino: u64, parent: u64, name: &str) -> Result<()> {
+#[nexus_macros::declare_send]
+pub async fn drop_name(tx: &mut Tx<'_>, ino: u64, parent: u64, name: &str) -> Result<()> {
     let record = tx.inode_mut(ino).await?;
     if record.parent != parent || record.name != name {
         tx.set_other_name(ino, parent, name, false);

@@ -18,7 +18,7 @@ use crate::history::lineage::{Origin, Source, SourceKind};
 use crate::history::log::ChangeKind;
 use crate::keys;
 use crate::records::{InodeRecord, place, unreadable};
-use crate::steps::{clear_metadata, replace_content, set_author, stays_empty};
+use crate::steps::{clear_metadata, drop_name, replace_content, set_author, stays_empty};
 use crate::tx::Tx;
 use crate::types::FileKind;
 
@@ -146,16 +146,11 @@ async fn rename_file(tx: &mut Tx<'_>, ino: u64, record: &InodeRecord, moves: &Mo
     }
     let mut gained = moves.gained.iter();
     if !keeps_first {
-        let next = match gained.next() {
-            Some(name) => Some(name.clone()),
-            None => tx.other_name(ino).await?,
+        let Some(name) = gained.next() else {
+            return drop_name(tx, ino, first.0, &first.1).await;
         };
-        let (parent, name) = next.ok_or_else(|| unreadable("names of an inode"))?;
-        if !moves.gained.contains(&(parent, name.clone())) {
-            tx.set_other_name(ino, parent, &name, false);
-        }
         let record = tx.inode_mut(ino).await?;
-        (record.parent, record.name) = (parent, name);
+        (record.parent, record.name) = name.clone();
     }
     for (parent, name) in gained {
         tx.set_other_name(ino, *parent, name, true);

@@ -1,7 +1,7 @@
 //! One attempt at an undo: read the touched rows, plan their new values, and commit once.
 
 use nexus_api::NEEDS_JOB;
-use nexus_kernel::{Kind, Result, Revision};
+use nexus_kernel::{Result, Revision};
 use nexus_tree::Compiled;
 
 use super::apply::{apply, is_dir_there};
@@ -170,13 +170,7 @@ impl Work<'_> {
         };
         let (steps, durability) = (steps(&tx, &plan).await?, self.choices.durability);
         tx.explain_too_large(TOO_MUCH);
-        if let Err(error) = apply(&mut tx, rows, &plan, &steps, (kind, durability)).await {
-            // A purge may have removed a file's other name since its inode was read.
-            return match error.kind() == Kind::Corrupt && has_stale_inode(&tx, &plan).await? {
-                true => Ok(Attempt::Lost),
-                false => Err(error),
-            };
-        }
+        apply(&mut tx, rows, &plan, &steps, (kind, durability)).await?;
         if !self.choices.restore_times {
             renew_times(&mut tx, &steps).await?;
         }
@@ -250,15 +244,4 @@ impl Work<'_> {
             None => error,
         })
     }
-}
-
-/// Returns whether an inode whose names the plan changes has been written since the transaction read it.
-async fn has_stale_inode(tx: &Tx<'_>, plan: &Plan) -> Result<bool> {
-    for ino in plan.moves.keys() {
-        let read = tx.stored_inode(*ino).map(|(_, revision)| *revision);
-        if read != tx.view().inode(*ino).await?.map(|inode| inode.revision) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

@@ -308,6 +308,47 @@ async fn a_restore_brings_all_back_while_that_is_cleared_away() {
     }
 }
 
+/// A file's only other name is in a deleted tree, which is purged before one of the restore's reads of its names.
+#[tokio::test]
+async fn a_restore_removes_a_file_whose_hard_link_is_purged_meanwhile() {
+    for read in 0.. {
+        let (store, world) = stopping().await;
+        for file in ["/w/kept", "/d/a", "/d/e/b"] {
+            put(&world.others, file, file).await;
+        }
+        let point = world.others.revision().await.unwrap();
+        put(&world.others, "/w/f", "new").await;
+        let link = world
+            .others
+            .hard_link("/w/f", "/d/e/l", Durability::Relaxed);
+        link.await.unwrap();
+        let clears = store.stop(false, begins_clearing);
+        remove(&world.others, "/d").await;
+        clears.reached().await;
+        let seen = AtomicUsize::new(0);
+        let reads = store.stop(false, move |call| {
+            call.scans(b"p") && seen.fetch_add(1, Ordering::Relaxed) == read
+        });
+        let (files, at) = (world.ours.clone(), At::Revision(point));
+        let mut restore =
+            tokio::spawn(async move { files.restore("/w", at, RestoreOptions::default()).await });
+        tokio::select! {
+            () = reads.reached() => {}
+            restored = &mut restore => {
+                restored.unwrap().unwrap();
+                assert!(read > 0, "the restore did not read the file's names");
+                return;
+            }
+        }
+        clears.release();
+        world.cleared().await;
+        reads.release();
+        restore.await.unwrap().unwrap();
+        refused(world.others.stat("/w/f", At::Latest).await, Kind::NotFound);
+        world.assert_sound().await;
+    }
+}
+
 /// However much operations changed, it is read a few megabytes at a time.
 #[tokio::test]
 async fn an_undo_reads_a_few_megabytes_at_a_time() {
