@@ -7,7 +7,7 @@ use nexus_api::path::{below, is_within};
 use nexus_api::quoting::shell_word;
 use nexus_api::{
     At, CurrentRevision, MOUNT_SESSION, MountUndo, NEEDS_JOB, OnConflict, ReadLog, Sync, Undo,
-    UndoReport, ask,
+    UndoConflict, UndoReport, ask,
 };
 use nexus_dispatch::Caller;
 use nexus_kernel::{Error, Kind, Result};
@@ -152,12 +152,12 @@ fn steps_of(mut undo: Undo, points: Vec<Point>) -> Vec<Step> {
     steps
 }
 
-pub(super) fn changed_since(path: &str) -> Error {
-    Error::conflict(
-        "others have changed the same files since; see the conflicts with --dry-run, then skip or \
-         force them",
-    )
-    .with("path", path)
+/// Returns the error for an undo that stops at a conflict.
+pub(super) fn stopped_by(conflict: &UndoConflict) -> Error {
+    let usual = "others have changed the same files since; see the conflicts with --dry-run, then skip or \
+                 force them";
+    Error::conflict(conflict.message.as_deref().unwrap_or(usual).to_owned())
+        .with("path", &conflict.path)
 }
 
 fn still_removed(path: &str) -> UndoReport {
@@ -322,12 +322,12 @@ impl Router {
         });
         match standing.filter(|_| aborts) {
             None => Ok(report),
-            Some(conflict) => Err(changed_since(&conflict.path)),
+            Some(conflict) => Err(stopped_by(conflict)),
         }
     }
 
     async fn apply(&self, caller: &Caller, planned: Vec<Part>) -> Result<Vec<Part>> {
-        let mut done: Vec<Part> = Vec::new();
+        let (mut done, mut nothing) = (Vec::<Part>::new(), None);
         for mut part in planned {
             if part.step.undo.dry_run && !part.needs_job {
                 done.push(part);
@@ -353,8 +353,8 @@ impl Router {
             let outcome = self.run(caller, step, step.undo.clone()).await;
             match outcome {
                 Ok(report) => done.push(Part { report, ..part }),
-                // Two mounts can lead to the same files.
-                Err(error) if has_nothing_to_undo(&error) && !done.is_empty() => {}
+                // The work in one zone can cancel itself out, and two mounts can lead to the same files.
+                Err(error) if has_nothing_to_undo(&error) => nothing = Some(error),
                 Err(error) if done.is_empty() || step.undo.dry_run => return Err(error),
                 Err(error) => {
                     let undone: Vec<&str> = done.iter().map(|it| it.step.path()).collect();
@@ -367,7 +367,10 @@ impl Router {
                 }
             }
         }
-        Ok(done)
+        match nothing {
+            Some(error) if done.is_empty() => Err(error),
+            _ => Ok(done),
+        }
     }
 
     async fn run(&self, caller: &Caller, step: &Step, undo: Undo) -> Result<UndoReport> {

@@ -234,9 +234,7 @@ impl Moves {
             .iter()
             .find(|it| !undo.discard.contains(&it.path));
         if let (Some(conflict), OnConflict::Abort) = (first, undo.on_conflict) {
-            return Err(crate::mounts::router::undoing::changed_since(
-                &conflict.path,
-            ));
+            return Err(crate::mounts::router::undoing::stopped_by(conflict));
         }
         let lost = self.pairs.values().find(|[old, new]| {
             has_effect(plan, UndoKind::Remove, new)
