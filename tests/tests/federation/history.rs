@@ -6,6 +6,31 @@ use super::{all, lines};
 use crate::sharing::{key, ok, refused};
 
 #[test]
+fn an_undo_reaches_a_subzone_whatever_the_session_did_above_it() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    ok(&cli, "write -p /p/z/f old");
+    ok(&cli, "zones split /p/z");
+    let stories = [
+        &["write /draft new", "mv /draft /p/z/f"][..],
+        &["write /scratch x", "rm /scratch", "write /p/z/f new"],
+        &["mv /p/z/f /f", "rm /f"],
+        &["write -p /made/in/g x", "mv /p/z /p/y"],
+        &["write -p /made/in/g x", "mv /p /made/in/p"],
+    ];
+    let before = ok(&cli, "ls -R /");
+    for (session, story) in stories.iter().enumerate() {
+        for line in *story {
+            ok(&cli, &format!("--session s{session} {line}"));
+        }
+        ok(&cli, &format!("undo --session s{session}"));
+        assert_eq!(ok(&cli, "ls -R /"), before, "{story:?}");
+        assert_eq!(ok(&cli, "cat /p/z/f"), "old", "{story:?}");
+    }
+}
+
+#[test]
 fn work_from_before_a_split_is_reviewed_undone_and_restored() {
     let home = Home::new();
     let node = home.start();

@@ -43,8 +43,67 @@ fn later_changes_of_roles_reach_nested_subzones() {
     assert_eq!(ok(&ann, "cat /co/eng/ml/x/f"), "three");
     refused(&ann, "rm /co/eng/ml/x/f", "your role");
     assert!(ok(&admin, "why ann read /co/eng/ml/x/f").contains("viewer at /co"));
-    ok(&admin, "mv /co/eng /eng");
-    ok(&ann, "rm /eng/ml/x/f");
+    ok(&admin, "mv /co /firm");
+    ok(&admin, "mkdir /team");
+    ok(&admin, "restrict /team");
+    ok(&admin, "share /team --with ann --as editor");
+    ok(&admin, "mv /firm/eng /team/eng");
+    ok(&ann, "rm /team/eng/ml/x/f");
+}
+
+#[test]
+fn a_move_shows_the_past_of_a_subzone_to_nobody_new() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    for line in [
+        "write -p /closed/d/z/f secret",
+        "restrict /closed",
+        "zones split /closed/d/z",
+        "write /closed/d/z/f public",
+        "mkdir /closed/e",
+    ] {
+        ok(&admin, line);
+    }
+    for line in ["mv /closed/d/z /z", "mv /closed/d /d"] {
+        refused(&admin, line, "earlier versions");
+    }
+    let rename = |from: &str, to: &str| json!({ "op": "rename", "from": from, "to": to });
+    let steps = [
+        rename("/closed/d", "/closed/e/d"),
+        rename("/closed/e", "/e"),
+    ];
+    let batch = node
+        .http()
+        .post("/api/v2/batch", &json!({ "steps": steps }));
+    let said = String::from_utf8_lossy(&batch.body);
+    assert!(said.contains("earlier versions"), "{said}");
+    assert_eq!(ok(&ann, "ls /"), "");
+
+    ok(&admin, "share /closed/d --with everyone");
+    ok(&admin, "mv /closed/d /d");
+    assert_eq!(ok(&ann, "cat /d/z/f"), "public");
+}
+
+#[test]
+fn an_undo_moves_a_subzone_back_into_the_open_only_by_force() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, ann) = (node.cli(), node.cli_with(&key(&node, "ann")));
+    for line in [
+        "write -p /d/z/f public",
+        "mkdir /closed",
+        "restrict /closed",
+        "zones split /d/z",
+        "--session hide mv /d /closed/d",
+        "write /closed/d/z/f secret",
+    ] {
+        ok(&admin, line);
+    }
+    refused(&admin, "undo --session hide", "in its subzone");
+    assert_eq!(ok(&ann, "ls /"), "");
+    ok(&admin, "undo --session hide --on-conflict force");
+    assert_eq!(ok(&ann, "cat /d/z/f"), "secret");
 }
 
 #[test]

@@ -1,13 +1,14 @@
-//! Protects mount points from the operations that would remove or duplicate them.
+//! Protects mount points from the operations that would remove, duplicate or expose them.
 
 use nexus_api::ZONE_MOUNT;
 use nexus_kernel::{Error, Result};
-use nexus_service_api::{Action, PrincipalKind};
+use nexus_service_api::{Action, PrincipalKind, Target};
 
 use super::Tx;
 use crate::forks::is_forked;
 use crate::log::{RESTORE, UNDO};
 use crate::mounts::Authors;
+use crate::path::{self, DEPTH_MAX};
 use crate::records::MOUNT;
 use crate::resolve::{End, ResolvedPath};
 use crate::types::Ino;
@@ -67,16 +68,81 @@ impl Tx<'_> {
         if removed.is_empty() || self.forked.updated.is_some() {
             return Ok(false);
         }
-        let mounts = self.view.mounts_in(&removed).await?;
-        for (_, chain) in &mounts {
+        let mut unmounts = false;
+        for (_, chain) in &self.view.mounts_in(&removed).await? {
             let point = chain.last().copied().unwrap_or_default();
+            if self.future_path_of(point).await?.is_some() {
+                continue;
+            }
+            unmounts = true;
             if let Some((operation, _)) = &self.operation {
                 self.check_operation_may_remove(operation, point).await?;
             }
             self.check_goes_with_its_fork(chain, &removed).await?;
             self.permit_removal_of(point).await?;
         }
-        Ok(!mounts.is_empty())
+        Ok(unmounts)
+    }
+
+    /// Refuses to move a subzone to where it has more readers. Elsewhere, earlier states keep the roles of their
+    /// former place, but a subzone knows only the roles of its present one.
+    pub(super) async fn check_moved_subzones(&self) -> Result<()> {
+        // These have reported a conflict when they were planned.
+        if matches!(&self.operation, Some((name, _)) if [UNDO, RESTORE].contains(&&**name)) {
+            return Ok(());
+        }
+        let moves = self
+            .changes
+            .iter()
+            .filter(|it| it.old_path.is_some() && it.old_parent != it.parent);
+        let moved: Vec<u64> = moves.map(|it| it.ino).collect();
+        if moved.is_empty() {
+            return Ok(());
+        }
+        let tree = self.tree();
+        for from in self.view.mounts_in(&moved).await? {
+            let point = from.1.last().copied().unwrap_or_default();
+            if tree.mounts.is_subzone(point)
+                && let Some(to) = self.future_path_of(point).await?
+                && let [old, new] = [&from, &to].map(|(path, inodes)| Target { path, inodes })
+                && let readers = tree.authorizer.new_readers(old, new).await?
+                && !readers.is_empty()
+            {
+                return Err(Error::unsupported(
+                    "this would move a subzone to where more people can read it, and show them its deleted files \
+                     and earlier versions too; share it with them first, or copy its files",
+                )
+                .with("path", &from.0)
+                .with("readers", readers.join(", ")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the path and the chain that a directory has after the commit, or `None` if it has left the tree.
+    async fn future_path_of(&self, directory: u64) -> Result<Option<(String, Vec<u64>)>> {
+        let (mut ino, mut names, mut chain) = (directory, Vec::new(), vec![directory]);
+        while ino != Ino::ROOT.0 {
+            let stored = self.view.inode(ino).await?;
+            let record = self
+                .loaded_inode(ino)
+                .or(stored.as_ref().map(|it| &it.record));
+            let Some(record) = record.filter(|_| names.len() <= DEPTH_MAX) else {
+                return Ok(None);
+            };
+            let name = self.dentries.get(&(record.parent, record.name.clone()));
+            if name.is_some_and(|slot| slot.now.is_none_or(|now| now.ino != ino)) {
+                return Ok(None);
+            }
+            ino = record.parent;
+            names.push(record.name.clone());
+            chain.push(ino);
+        }
+        chain.reverse();
+        let path = names
+            .iter()
+            .rfold("/".to_owned(), |above, name| path::join(&above, name));
+        Ok(Some((path, chain)))
     }
 
     /// Returns whether the subzones that are removed as empty directories still have no files.

@@ -21,6 +21,8 @@ const PAGE: usize = 1_000;
 
 const MOVES_OUT: &str = "more people can read the place to which this would move back, and it has changes from \
     after its move that would remain; move that work away first, or force the undo";
+const SUBZONE_MOVES_OUT: &str = "more people can read the place to which this would move back, and they would \
+    see what has been done in its subzone since the move; check that with `nexus log`, and then force the undo";
 const HAS_MOVED_OUT: &str = "this or its directory has been moved to where more people can read it, and they \
     would see the earlier content; move it back first, or copy that content with `nexus cp --at`";
 
@@ -66,9 +68,8 @@ impl TreeCheck<'_, '_> {
                 let (from, left) = (moves.lost.get(index), self.first_write_to(to));
                 let moves_out = self.moves_out(*ino, (from, to), now, after).await?;
                 if moves_out
-                    && let Some(by) = self.lasting_write(*ino, left.unwrap_or_default()).await?
+                    && let Some(cause) = self.lasting_work(*ino, left.unwrap_or_default()).await?
                 {
-                    let cause = Cause::exposure(Some(by), true, MOVES_OUT);
                     problems.push(Problem { ino: *ino, cause });
                 }
                 if moves_out || moves.lost.is_empty() {
@@ -213,16 +214,20 @@ impl TreeCheck<'_, '_> {
         Ok(None)
     }
 
-    /// Returns a write after `since` that the plan does not revert, to a file or to anything in a directory.
-    async fn lasting_write(&self, top: u64, since: Revision) -> Result<Option<Revision>> {
+    /// Returns a conflict for a write after `since` that the plan does not revert, to a file or to anything in a
+    /// directory. The writes in a subzone are not known here.
+    async fn lasting_work(&self, top: u64, since: Revision) -> Result<Option<Cause>> {
         let (view, mut open) = (self.tx.view(), vec![top]);
         while let Some(ino) = open.pop() {
             self.tx.caller.check_may_continue()?;
+            if self.tx.tree().mounts.is_subzone(ino) {
+                return Ok(Some(Cause::exposure(None, true, SUBZONE_MOVES_OUT)));
+            }
             let inode = view.inode(ino).await?;
             if inode.as_ref().is_none_or(|it| it.revision > since)
                 && let Some(by) = self.lasting_write_to(ino, since).await?
             {
-                return Ok(Some(by));
+                return Ok(Some(Cause::exposure(Some(by), true, MOVES_OUT)));
             }
             if inode.is_some_and(|it| it.record.is_dir()) {
                 let mut pages = view.child_pages(ino, PAGE);
