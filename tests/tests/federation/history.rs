@@ -19,12 +19,12 @@ fn an_undo_reaches_a_subzone_whatever_the_session_did_above_it() {
         &["write -p /made/in/g x", "mv /p/z /p/y"],
         &["write -p /made/in/g x", "mv /p /made/in/p"],
     ];
-    let before = ok(&cli, "ls -R /");
+    let (before, ann) = (ok(&cli, "ls -R /"), node.cli_with(&key(&node, "ann")));
     for (session, story) in stories.iter().enumerate() {
         for line in *story {
-            ok(&cli, &format!("--session s{session} {line}"));
+            ok(&ann, &format!("--session s{session} {line}"));
         }
-        ok(&cli, &format!("undo --session s{session}"));
+        ok(&ann, &format!("undo --session s{session}"));
         assert_eq!(ok(&cli, "ls -R /"), before, "{story:?}");
         assert_eq!(ok(&cli, "cat /p/z/f"), "old", "{story:?}");
     }

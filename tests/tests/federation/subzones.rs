@@ -95,15 +95,17 @@ fn an_undo_moves_a_subzone_back_into_the_open_only_by_force() {
         "mkdir /closed",
         "restrict /closed",
         "zones split /d/z",
+        "snapshots create / before",
         "--session hide mv /d /closed/d",
         "write /closed/d/z/f secret",
     ] {
         ok(&admin, line);
     }
     refused(&admin, "undo --session hide", "in its subzone");
+    admin.fails(["restore", "/", "--to", "before"]);
     assert_eq!(ok(&ann, "ls /"), "");
     ok(&admin, "undo --session hide --on-conflict force");
-    assert_eq!(ok(&ann, "cat /d/z/f"), "secret");
+    assert_eq!(lines(&ann, "ls /d/z"), ["f"]);
 }
 
 #[test]

@@ -87,8 +87,8 @@ impl Tx<'_> {
     /// Refuses to move a subzone to where it has more readers. Elsewhere, earlier states keep the roles of their
     /// former place, but a subzone knows only the roles of its present one.
     pub(super) async fn check_moved_subzones(&self) -> Result<()> {
-        // These have reported a conflict when they were planned.
-        if matches!(&self.operation, Some((name, _)) if [UNDO, RESTORE].contains(&&**name)) {
+        // An undo has reported a conflict, which the caller has forced.
+        if matches!(self.operation, Some((UNDO, _))) {
             return Ok(());
         }
         let moves = self

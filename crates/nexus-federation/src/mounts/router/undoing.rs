@@ -110,6 +110,20 @@ struct Part {
     needs_job: bool,
 }
 
+impl Part {
+    fn without_result(self) -> Self {
+        let report = UndoReport {
+            zone_path: self.report.zone_path,
+            ..UndoReport::default()
+        };
+        Self {
+            step: self.step,
+            report,
+            needs_job: false,
+        }
+    }
+}
+
 /// Rewrites `since` and `until` for another zone.
 fn cross_bounds(undo: &mut Undo) {
     for bound in [&mut undo.since, &mut undo.until] {
@@ -327,7 +341,9 @@ impl Router {
     }
 
     async fn apply(&self, caller: &Caller, planned: Vec<Part>) -> Result<Vec<Part>> {
-        let (mut done, mut nothing) = (Vec::<Part>::new(), None);
+        let mut done: Vec<Part> = Vec::new();
+        // The errors of the parts that had nothing to undo.
+        let mut idle = Vec::new();
         for mut part in planned {
             if part.step.undo.dry_run && !part.needs_job {
                 done.push(part);
@@ -354,8 +370,11 @@ impl Router {
             match outcome {
                 Ok(report) => done.push(Part { report, ..part }),
                 // The work in one zone can cancel itself out, and two mounts can lead to the same files.
-                Err(error) if has_nothing_to_undo(&error) => nothing = Some(error),
-                Err(error) if done.is_empty() || step.undo.dry_run => return Err(error),
+                Err(error) if has_nothing_to_undo(&error) => {
+                    idle.push(error);
+                    done.push(part.without_result());
+                }
+                Err(error) if done.len() == idle.len() || step.undo.dry_run => return Err(error),
                 Err(error) => {
                     let undone: Vec<&str> = done.iter().map(|it| it.step.path()).collect();
                     let message = format!(
@@ -367,8 +386,9 @@ impl Router {
                 }
             }
         }
-        match nothing {
-            Some(error) if done.is_empty() => Err(error),
+        let is_idle = done.len() == idle.len();
+        match idle.pop() {
+            Some(error) if is_idle => Err(error),
             _ => Ok(done),
         }
     }

@@ -22,7 +22,7 @@ const PAGE: usize = 1_000;
 const MOVES_OUT: &str = "more people can read the place to which this would move back, and it has changes from \
     after its move that would remain; move that work away first, or force the undo";
 const SUBZONE_MOVES_OUT: &str = "more people can read the place to which this would move back, and they would \
-    see what has been done in its subzone since the move; check that with `nexus log`, and then force the undo";
+    see what has been done in its subzone since the move; share it with them first, or force an undo of the move";
 const HAS_MOVED_OUT: &str = "this or its directory has been moved to where more people can read it, and they \
     would see the earlier content; move it back first, or copy that content with `nexus cp --at`";
 
@@ -221,7 +221,12 @@ impl TreeCheck<'_, '_> {
         while let Some(ino) = open.pop() {
             self.tx.caller.check_may_continue()?;
             if self.tx.tree().mounts.is_subzone(ino) {
-                return Ok(Some(Cause::exposure(None, true, SUBZONE_MOVES_OUT)));
+                // A restore would override a conflict that can be forced.
+                return Ok(Some(Cause::exposure(
+                    None,
+                    !self.is_restore,
+                    SUBZONE_MOVES_OUT,
+                )));
             }
             let inode = view.inode(ino).await?;
             if inode.as_ref().is_none_or(|it| it.revision > since)
