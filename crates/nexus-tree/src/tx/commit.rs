@@ -71,10 +71,7 @@ impl Tx<'_> {
             self.check_conditions().await?;
         }
         let mounts = &self.tree().mounts;
-        let unmounts = !mounts.is_empty() && Box::pin(self.check_unmounts()).await?;
-        if self.moves_directory && mounts.has_subzones() {
-            Box::pin(self.check_moved_subzones()).await?;
-        }
+        let unmounts = !mounts.is_empty() && Box::pin(self.check_mounts()).await?;
         let may_pause = !self.ignores_pause && !self.changes.is_empty();
         let interceptor = self.caller.interceptor(false);
         let intents = match interceptor {

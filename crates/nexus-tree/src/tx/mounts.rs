@@ -51,8 +51,17 @@ impl Tx<'_> {
         Ok(())
     }
 
+    /// Checks the mount points that the transaction moves or removes. Returns whether it removes one.
+    pub(super) async fn check_mounts(&self) -> Result<bool> {
+        let unmounts = self.check_unmounts().await?;
+        if self.moves_directory && self.tree().mounts.has_subzones() {
+            self.check_moved_subzones().await?;
+        }
+        Ok(unmounts)
+    }
+
     /// Returns whether the transaction removes a mount point, and checks that it may.
-    pub(super) async fn check_unmounts(&self) -> Result<bool> {
+    async fn check_unmounts(&self) -> Result<bool> {
         let changed = || self.dentries.values().filter(|slot| slot.is_changed());
         // A directory that is only renamed may still end up in a tree that is removed.
         let stays = |ino| {
@@ -86,7 +95,7 @@ impl Tx<'_> {
 
     /// Refuses to move a subzone to where it has more readers. Elsewhere, earlier states keep the roles of their
     /// former place, but a subzone knows only the roles of its present one.
-    pub(super) async fn check_moved_subzones(&self) -> Result<()> {
+    async fn check_moved_subzones(&self) -> Result<()> {
         // An undo has reported a conflict, which the caller has forced.
         if matches!(self.operation, Some((UNDO, _))) {
             return Ok(());
