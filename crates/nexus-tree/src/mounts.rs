@@ -156,9 +156,23 @@ impl View<'_> {
     /// Returns the path and the chain of each mount point in use that is one of `directories` or is
     /// below one.
     pub async fn mounts_in(&self, directories: &[u64]) -> Result<Vec<(String, Vec<u64>)>> {
-        let inodes: Vec<u64> = self.tree.mounts.inodes.read().iter().copied().collect();
+        let points = self.tree.mounts.inodes.read().iter().copied().collect();
+        self.points_in(points, directories).await
+    }
+
+    /// Works like [`mounts_in`](Self::mounts_in), for the mount points of subzones alone.
+    pub(crate) async fn subzones_in(&self, directories: &[u64]) -> Result<Vec<(String, Vec<u64>)>> {
+        let points = self.tree.mounts.subzones.read().iter().copied().collect();
+        self.points_in(points, directories).await
+    }
+
+    async fn points_in(
+        &self,
+        points: Vec<u64>,
+        directories: &[u64],
+    ) -> Result<Vec<(String, Vec<u64>)>> {
         let mut found = Vec::new();
-        for ino in inodes {
+        for ino in points {
             let place = self.path_of(ino).await?;
             found.extend(place.filter(|(_, chain)| directories.iter().any(|d| chain.contains(d))));
         }

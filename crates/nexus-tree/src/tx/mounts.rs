@@ -9,7 +9,7 @@ use crate::forks::is_forked;
 use crate::log::{RESTORE, UNDO};
 use crate::mounts::Authors;
 use crate::path::{self, DEPTH_MAX};
-use crate::records::MOUNT;
+use crate::records::{InodeRecord, MOUNT};
 use crate::resolve::{End, ResolvedPath};
 use crate::types::Ino;
 
@@ -108,13 +108,11 @@ impl Tx<'_> {
         if moved.is_empty() {
             return Ok(());
         }
-        let tree = self.tree();
-        for from in self.view.mounts_in(&moved).await? {
+        for from in self.view.subzones_in(&moved).await? {
             let point = from.1.last().copied().unwrap_or_default();
-            if tree.mounts.is_subzone(point)
-                && let Some(to) = self.future_path_of(point).await?
+            if let Some(to) = self.future_path_of(point).await?
                 && let [old, new] = [&from, &to].map(|(path, inodes)| Target { path, inodes })
-                && let readers = tree.authorizer.new_readers(old, new).await?
+                && let readers = self.tree().authorizer.new_readers(old, new).await?
                 && !readers.is_empty()
             {
                 return Err(Error::unsupported(
@@ -132,19 +130,12 @@ impl Tx<'_> {
     async fn future_path_of(&self, directory: u64) -> Result<Option<(String, Vec<u64>)>> {
         let (mut ino, mut names, mut chain) = (directory, Vec::new(), vec![directory]);
         while ino != Ino::ROOT.0 {
-            let stored = self.view.inode(ino).await?;
-            let record = self
-                .loaded_inode(ino)
-                .or(stored.as_ref().map(|it| &it.record));
-            let Some(record) = record.filter(|_| names.len() <= DEPTH_MAX) else {
+            let found = self.future_name_of(ino).await?;
+            let Some((parent, name)) = found.filter(|_| names.len() <= DEPTH_MAX) else {
                 return Ok(None);
             };
-            let name = self.dentries.get(&(record.parent, record.name.clone()));
-            if name.is_some_and(|slot| slot.now.is_none_or(|now| now.ino != ino)) {
-                return Ok(None);
-            }
-            ino = record.parent;
-            names.push(record.name.clone());
+            ino = parent;
+            names.push(name);
             chain.push(ino);
         }
         chain.reverse();
@@ -152,6 +143,23 @@ impl Tx<'_> {
             .iter()
             .rfold("/".to_owned(), |above, name| path::join(&above, name));
         Ok(Some((path, chain)))
+    }
+
+    /// Returns the parent and the name that a directory has after the commit, or `None` if it is unlinked.
+    async fn future_name_of(&self, directory: u64) -> Result<Option<(u64, String)>> {
+        let name_in = |record: &InodeRecord| (record.parent, record.name.clone());
+        let name = match self.loaded_inode(directory) {
+            Some(record) => Some(name_in(record)),
+            None => self
+                .view
+                .inode(directory)
+                .await?
+                .map(|it| name_in(&it.record)),
+        };
+        Ok(name.filter(|name| {
+            let slot = self.dentries.get(name);
+            slot.is_none_or(|slot| slot.now.is_some_and(|now| now.ino == directory))
+        }))
     }
 
     /// Returns whether the subzones that are removed as empty directories still have no files.

@@ -108,10 +108,21 @@ struct Part {
     report: UndoReport,
     /// Whether the step is too large for a dry run. Its job looks for conflicts itself.
     needs_job: bool,
+    /// Whether the step ran and had nothing to undo.
+    is_idle: bool,
 }
 
 impl Part {
-    fn without_result(self) -> Self {
+    fn new(step: Step, report: UndoReport, needs_job: bool) -> Self {
+        Self {
+            step,
+            report,
+            needs_job,
+            is_idle: false,
+        }
+    }
+
+    fn idle(self) -> Self {
         let report = UndoReport {
             zone_path: self.report.zone_path,
             ..UndoReport::default()
@@ -120,6 +131,7 @@ impl Part {
             step: self.step,
             report,
             needs_job: false,
+            is_idle: true,
         }
     }
 }
@@ -252,11 +264,8 @@ impl Router {
         if steps.len() == 1 && steps[0].point.is_none() {
             let step = steps.remove(0);
             let report = self.run(caller, &step, step.undo.clone()).await?;
-            return Ok(vec![Part {
-                needs_job: report.job.is_some(),
-                step,
-                report,
-            }]);
+            let needs_job = report.job.is_some();
+            return Ok(vec![Part::new(step, report, needs_job)]);
         }
         let (mut planned, mut nothing) = (Vec::new(), None);
         for step in steps {
@@ -280,14 +289,7 @@ impl Router {
                     continue;
                 }
             };
-            add_part(
-                &mut planned,
-                Part {
-                    step,
-                    report,
-                    needs_job,
-                },
-            );
+            add_part(&mut planned, Part::new(step, report, needs_job));
         }
         if let (true, Some(error)) = (planned.is_empty(), nothing) {
             return Err(error);
@@ -342,8 +344,8 @@ impl Router {
 
     async fn apply(&self, caller: &Caller, planned: Vec<Part>) -> Result<Vec<Part>> {
         let mut done: Vec<Part> = Vec::new();
-        // The errors of the parts that had nothing to undo.
-        let mut idle = Vec::new();
+        let all_idle = |parts: &[Part]| parts.iter().all(|it| it.is_idle);
+        let mut nothing = None;
         for mut part in planned {
             if part.step.undo.dry_run && !part.needs_job {
                 done.push(part);
@@ -371,10 +373,10 @@ impl Router {
                 Ok(report) => done.push(Part { report, ..part }),
                 // The work in one zone can cancel itself out, and two mounts can lead to the same files.
                 Err(error) if has_nothing_to_undo(&error) => {
-                    idle.push(error);
-                    done.push(part.without_result());
+                    nothing = Some(error);
+                    done.push(part.idle());
                 }
-                Err(error) if done.len() == idle.len() || step.undo.dry_run => return Err(error),
+                Err(error) if all_idle(&done) || step.undo.dry_run => return Err(error),
                 Err(error) => {
                     let undone: Vec<&str> = done.iter().map(|it| it.step.path()).collect();
                     let message = format!(
@@ -386,9 +388,8 @@ impl Router {
                 }
             }
         }
-        let is_idle = done.len() == idle.len();
-        match idle.pop() {
-            Some(error) if is_idle => Err(error),
+        match nothing {
+            Some(error) if all_idle(&done) => Err(error),
             _ => Ok(done),
         }
     }
