@@ -15,6 +15,7 @@ use nexus_text::{Comparable, Detected, ENCODING_KEY, Format, document_format, pl
 use crate::compute::compute;
 use crate::resources::{SMALL_TEXT_BYTES, load_to_compare};
 use crate::text::edit::LineDiff;
+use crate::text::encoding::is_plain_utf8;
 use crate::{At, DIFF_BYTES_MAX, Session, Zone};
 
 /// The label of a side on which the file does not exist.
@@ -219,10 +220,10 @@ impl Comparer {
 
     /// Returns the file's current setting, because a user who sets the encoding after seeing wrong
     /// letters in a diff means the earlier versions too.
-    async fn setting(&self, path: &str, content: &[u8]) -> Result<Option<String>> {
+    async fn setting(&self, path: &str, content: &Bytes) -> Result<Option<String>> {
         match (self.settings.get(path), &self.session) {
             (None, None) => Ok(None),
-            _ if Detected::is_plain_utf8(content) => Ok(None),
+            _ if is_plain_utf8(content).await? => Ok(None),
             (Some(known), _) => Ok(Some(known.clone())),
             (None, Some(session)) => session.current_encoding_setting(path).await,
         }

@@ -6,7 +6,6 @@ use nexus_kernel::{Durability, Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_resources::cpu::offload;
 use nexus_resources::memory::Reservation;
-use nexus_text::Detected;
 
 use crate::compute::compute;
 use crate::etag::Etag;
@@ -16,7 +15,7 @@ use crate::history::lineage::{Origin, Source, SourceKind};
 use crate::resources::{LARGE_TEXT_BYTES, load_to_compare};
 use crate::session::Session;
 use crate::text::edit::{self, Edit, EditMatch};
-use crate::text::encoding::{decode, encode_text};
+use crate::text::encoding::{decode, encode_text, is_plain_utf8};
 use crate::types::{At, FileBytes, Precondition, Stat, WriteOptions};
 
 /// Options for editing a file.
@@ -122,7 +121,7 @@ impl Session {
         let (file, _reserved) = self.read_base(|at| self.read_to_edit(path, at)).await??;
         check_unchanged(path, &file.stat, options)?;
         let is_ascii = edits.iter().all(|edit| edit.new.is_ascii());
-        let setting = match is_ascii && Detected::is_plain_utf8(&file.bytes) {
+        let setting = match is_ascii && is_plain_utf8(&file.bytes).await? {
             true => None,
             false => self.current_encoding_setting(path).await?,
         };

@@ -10,7 +10,7 @@ use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use nexus_kernel::{Error, Result};
 use nexus_resources::memory::{self, Growing};
 use nexus_service_api::Action;
-use nexus_text::{Detected, HEAD_BYTES};
+use nexus_text::HEAD_BYTES;
 
 use super::GrepQuery;
 use super::lines::{Batch, Piece, Plan};
@@ -23,7 +23,7 @@ use crate::caller::{ContentRead, ReadKind};
 use crate::path;
 use crate::records::InodeRecord;
 use crate::session::Session;
-use crate::text::encoding::setting_of;
+use crate::text::encoding::{is_plain_utf8, setting_of};
 use crate::text::pattern::PathPattern;
 use crate::types::Ino;
 use crate::view::View;
@@ -246,7 +246,7 @@ impl<'a> Reader<'a> {
         if document.is_some() && self.plan.documents.are_read {
             return Ok([document, None]);
         }
-        if Detected::is_plain_utf8(&bytes) {
+        if is_plain_utf8(&bytes).await? {
             return Ok([document, Some(Piece::whole(file.path, bytes, self.plan))]);
         }
         let setting = Box::pin(setting_of(&self.view, file.ino)).await?;
