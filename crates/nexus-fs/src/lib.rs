@@ -184,6 +184,8 @@ pub use nexus_tree::read_log::Rule as ReadAuditRule;
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
 #[doc(hidden)]
+pub use resources::compute_on_text;
+#[doc(hidden)]
 pub use services::fingerprints::{Fingerprint, Fingerprints};
 pub use services::progress_records::{ProgressEdits, ProgressRecords};
 #[doc(hidden)]
@@ -201,7 +203,7 @@ pub use text::comparer::{Comparer, DiffSide, DocumentParser};
 pub use text::edit;
 pub use text::edit_file::{EditOptions, Edited};
 #[doc(hidden)]
-pub use text::encoding::encode_text;
+pub use text::encoding::{encode_text, is_plain_utf8};
 pub use text::file_diff::{BinaryDiff, DIFF_BYTES_MAX, DiffMode, FileDiff};
 pub use text::pattern::PathPattern;
 pub use text::search::{

@@ -17,6 +17,18 @@ pub(crate) const LARGE_TEXT_BYTES: u64 = 1 << 20;
 /// Handing a text of at most this many bytes to another thread takes longer than the usual work on it.
 pub(crate) const SMALL_TEXT_BYTES: usize = 64 << 10;
 
+/// Runs `work` on a text of that many bytes: as heavy work if the text is large, and otherwise at once.
+#[doc(hidden)]
+pub async fn compute_on_text<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T> {
+    match bytes as u64 > LARGE_TEXT_BYTES {
+        true => compute(work).await,
+        false => Ok(work()),
+    }
+}
+
 fn tenant(zone: &Arc<Shared>, who: &Principal) -> Tenant {
     Tenant::new(
         Arc::as_ptr(zone).addr(),
@@ -79,10 +91,7 @@ where
             .map(|text| memchr::memchr_iter(b'\n', text).count() as u64)
             .sum()
     };
-    let lines = match size > LARGE_TEXT_BYTES {
-        true => compute(count).await?,
-        false => count(),
-    };
+    let lines = compute_on_text(size as usize, count).await?;
     if reserved.covers(needed(lines)) {
         return Ok((texts, reserved));
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use futures::TryStreamExt;
 use nexus_api::path::is_within;
 use nexus_api::{FileKind, ListDirectory, ask};
+use nexus_fs::compute_on_text;
 use nexus_kernel::{Error, Kind, Result};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -154,22 +155,32 @@ async fn view(call: &Call<'_>, place: &MemoryPath, range: Option<[i64; 2]>) -> R
     }
     let file = TextFile::decode(&call.files, &place.path, &bytes, None).await?;
     let doubt = file.as_ref().and_then(TextFile::note);
-    let text = file.map_or_else(|| nexus_text::decode_lossy(&bytes), |it| it.text);
+    let requested = place.requested.clone();
+    let show = compute_on_text(bytes.len(), move || {
+        let text = file.map_or_else(|| nexus_text::decode_lossy(&bytes).into(), |it| it.text);
+        numbered_range(&text, &requested, range, doubt)
+    });
+    show.await?
+}
+
+/// Shows a range of a file's lines. `doubt` is a note about its encoding.
+fn numbered_range(
+    text: &str,
+    path: &str,
+    range: Option<[i64; 2]>,
+    doubt: Option<String>,
+) -> Result<Answer> {
     let all: Vec<&str> = text.split('\n').collect();
     if all.len() > LINES_MAX {
         return Err(Error::limit(format!(
-            "File {} exceeds maximum line limit of 999,999 lines.",
-            place.requested
+            "File {path} exceeds maximum line limit of 999,999 lines."
         )));
     }
     let [first, last] = range.unwrap_or([1, -1]);
     let first = usize::try_from(first).unwrap_or(1).max(1);
     let last = usize::try_from(last).unwrap_or(all.len()).min(all.len());
     let mut lines = Lines::default();
-    lines.add(&format!(
-        "Here's the content of {} with line numbers:",
-        place.requested
-    ));
+    lines.add(&format!("Here's the content of {path} with line numbers:"));
     for number in first..=last {
         if !lines.add(&numbered(number, all[number - 1])) {
             let note =
@@ -252,18 +263,17 @@ async fn create(call: &Call<'_>, place: &MemoryPath, text: String) -> Result<Str
 }
 
 async fn replace(call: &Call<'_>, place: &MemoryPath, old: &str, new: &str) -> Result<String> {
-    let path = &place.requested;
-    let change = |stored: &str| {
+    let (path, old, new) = (place.requested.clone(), old.to_owned(), new.to_owned());
+    let change = move |stored: &str| {
         // If the old text contains carriage returns, match it without normalising line endings.
         let is_verbatim = old.contains('\r');
         let text = match is_verbatim {
             true => stored.to_owned(),
             false => stored.replace("\r\n", "\n"),
         };
-        let found: Vec<usize> = text.match_indices(old).map(|(at, _)| at).collect();
-        let line = |at: &usize| text[..*at].matches('\n').count() + 1;
-        let [at] = found[..] else {
-            let lines: Vec<String> = found.iter().map(|at| line(at).to_string()).collect();
+        let found = lines_of_matches(&text, &old);
+        let [line] = found[..] else {
+            let lines: Vec<String> = found.iter().map(usize::to_string).collect();
             let problem = match lines.is_empty() {
                 true => format!("old_str `{old}` did not appear verbatim in {path}."),
                 false => format!(
@@ -278,10 +288,10 @@ async fn replace(call: &Call<'_>, place: &MemoryPath, old: &str, new: &str) -> R
             return Err(Error::conflict(problem));
         };
         let changed = match is_verbatim {
-            true => text.replacen(old, new, 1).replace("\r\n", "\n"),
-            false => text.replacen(old, &new.replace("\r\n", "\n"), 1),
+            true => text.replacen(&old, &new, 1).replace("\r\n", "\n"),
+            false => text.replacen(&old, &new.replace("\r\n", "\n"), 1),
         };
-        let snippet = around(&changed, line(&at));
+        let snippet = around(&changed, line);
         Ok((line_endings::restore(stored, &changed), snippet))
     };
     let snippet = rewrite(call, &place.path, change).await;
@@ -290,6 +300,17 @@ async fn replace(call: &Call<'_>, place: &MemoryPath, old: &str, new: &str) -> R
     Ok(format!(
         "The memory file has been edited. Here is the snippet showing the change (with line numbers):\n{snippet}"
     ))
+}
+
+/// Returns the number of the line on which each occurrence of `wanted` begins.
+fn lines_of_matches(text: &str, wanted: &str) -> Vec<usize> {
+    let (mut counted, mut line) = (0, 1);
+    let lines = text.match_indices(wanted).map(|(at, _)| {
+        line += text[counted..at].matches('\n').count();
+        counted = at;
+        line
+    });
+    lines.collect()
 }
 
 /// Returns a line with two lines of context on each side, all numbered.
@@ -303,8 +324,8 @@ fn around(text: &str, line: usize) -> String {
 }
 
 async fn insert(call: &Call<'_>, place: &MemoryPath, line: usize, text: &str) -> Result<String> {
-    let text = text.replace("\r\n", "\n");
-    let change = |stored: &str| {
+    let (path, text) = (place.requested.clone(), text.replace("\r\n", "\n"));
+    let change = move |stored: &str| {
         // A byte order mark stays at the beginning.
         let body = stored.trim_start_matches(BYTE_ORDER_MARK);
         let mark = &stored[..stored.len() - body.len()];
@@ -319,7 +340,7 @@ async fn insert(call: &Call<'_>, place: &MemoryPath, line: usize, text: &str) ->
         }
         lines.insert(line, text.trim_end_matches('\n'));
         let new = line_endings::restore(body, &(lines.join("\n") + "\n"));
-        let said = format!("The file {} has been edited.", place.requested);
+        let said = format!("The file {path} has been edited.");
         Ok((format!("{mark}{new}"), said))
     };
     let inserted = rewrite(call, &place.path, change).await;

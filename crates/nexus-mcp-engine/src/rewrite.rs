@@ -32,7 +32,7 @@ pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, 
 }
 
 /// Like [`whole`], but fails unless the file is editable text.
-pub(crate) async fn whole_text(call: &Call<'_>, path: &str) -> Result<TextFile> {
+async fn whole_text(call: &Call<'_>, path: &str) -> Result<TextFile> {
     let (bytes, etag) = whole(call, path).await?;
     let text = TextFile::decode(&call.files, path, &bytes, etag).await?;
     text.ok_or_else(|| not_text(path))
@@ -43,17 +43,22 @@ pub(crate) async fn whole_text(call: &Call<'_>, path: &str) -> Result<TextFile> 
 pub(crate) async fn rewrite(
     call: &Call<'_>,
     path: &str,
-    change: impl Fn(&str) -> Result<(String, String)>,
+    change: impl Fn(&str) -> Result<(String, String)> + Clone + Send + 'static,
 ) -> Result<String> {
     for _ in 0..TRIES_MAX {
         let file = whole_text(call, path).await?;
-        let (changed, mut said) = change(&file.text)?;
-        if changed == file.text {
+        let change = change.clone();
+        let apply = move |file: &TextFile| -> Result<_> {
+            let (changed, mut said) = change(&file.text)?;
+            if let Some(warning) = file.detected.warning(&file.text, &changed) {
+                said.extend(["\nWarning: ", &warning]);
+            }
+            Ok(((changed != *file.text).then_some(changed), said))
+        };
+        let (changed, said) = file.compute(0, apply).await??;
+        let Some(changed) = changed else {
             return Ok(said);
-        }
-        if let Some(warning) = file.detected.warning(&file.text, &changed) {
-            said.extend(["\nWarning: ", &warning]);
-        }
+        };
         let precondition = file.unchanged();
         let options = ask!(WriteOptions { precondition });
         let bytes = file.encode(&call.files, path, changed).await?;
@@ -69,6 +74,17 @@ pub(crate) async fn rewrite(
         }
     }
     Err(busy(path))
+}
+
+/// Works like [`rewrite`], but writes nothing.
+pub(crate) async fn dry_run(
+    call: &Call<'_>,
+    path: &str,
+    change: impl FnOnce(&str) -> Result<(String, String)> + Send + 'static,
+) -> Result<String> {
+    let file = whole_text(call, path).await?;
+    file.compute(0, move |file| Ok(change(&file.text)?.1))
+        .await?
 }
 
 pub(crate) fn busy(path: &str) -> Error {

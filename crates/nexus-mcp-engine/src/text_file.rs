@@ -1,8 +1,11 @@
 //! Decides which files a model may overwrite with text, and preserves their encoding, byte order
 //! mark and line endings.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use nexus_api::{GetMetadata, Precondition, ask};
+use nexus_fs::{compute_on_text, is_plain_utf8};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::helpers::none_if;
 use nexus_text::{Decoded, Detected, ENCODING_KEY};
@@ -14,9 +17,10 @@ use crate::line_endings;
 pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// A plain text file, whose text can be written back without loss.
+#[derive(Clone)]
 pub(crate) struct TextFile {
     /// The text, including its byte order mark if it has one.
-    pub(crate) text: String,
+    pub(crate) text: Arc<String>,
     pub(crate) etag: Option<Etag>,
     pub(crate) detected: Detected,
 }
@@ -27,23 +31,35 @@ impl TextFile {
     pub(crate) async fn decode(
         files: &Files,
         path: &str,
-        bytes: &[u8],
+        bytes: &Bytes,
         etag: Option<Etag>,
     ) -> Result<Option<Self>> {
         // A PDF or a ZIP archive can happen to be valid UTF-8.
         if bytes.starts_with(b"%PDF-") || bytes.starts_with(b"PK\x03\x04") {
             return Ok(None);
         }
-        let setting = match Detected::is_plain_utf8(bytes) {
+        let setting = match is_plain_utf8(bytes).await? {
             true => None,
             false => encoding_setting(files, path).await?,
         };
-        let decoded = Decoded::of(bytes, setting.as_deref());
+        let bytes = bytes.clone();
+        let decoded =
+            compute_on_text(bytes.len(), move || Decoded::of(&bytes, setting.as_deref())).await?;
         Ok(decoded.map(|Decoded { text, detected }| Self {
-            text,
+            text: Arc::new(text),
             etag,
             detected,
         }))
+    }
+
+    /// Runs `work` on this file and on `more` bytes of other text, as heavy work if they are large.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        more: usize,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T> {
+        let file = self.clone();
+        compute_on_text(file.text.len() + more, move || work(&file)).await
     }
 
     /// Returns what the model must know if some letters may be wrong.
@@ -73,9 +89,10 @@ impl TextFile {
         // The setting of a file that is all ASCII has not mattered until now.
         if !text.is_ascii() && self.text.is_ascii() && !encoding.is_utf16() {
             let setting = encoding_setting(files, path).await?;
-            encoding = Detected::of(self.text.as_bytes(), setting.as_deref()).encoding_for(&text);
+            let detect = move |file: &Self| Detected::of(file.text.as_bytes(), setting.as_deref());
+            encoding = self.compute(0, detect).await?.encoding_for(&text);
         }
-        nexus_fs::encode_text(encoding, text)
+        compute_on_text(text.len(), move || nexus_fs::encode_text(encoding, text)).await?
     }
 
     /// Encodes `text` to replace this file. Returns the bytes, and notes about effects on the
@@ -88,8 +105,14 @@ impl TextFile {
         text: &str,
         keeps_line_ends: bool,
     ) -> Result<(Bytes, String)> {
+        let text = text.to_owned();
+        let adapted = self.compute(text.len(), move |file| file.adapt(text, keeps_line_ends));
+        let (text, notes) = adapted.await?;
+        Ok((self.encode(files, path, text).await?, notes))
+    }
+
+    fn adapt(&self, mut text: String, keeps_line_ends: bool) -> (String, String) {
         let mut notes = String::new();
-        let mut text = text.to_owned();
         if self.text.starts_with(BYTE_ORDER_MARK) && !text.starts_with(BYTE_ORDER_MARK) {
             text.insert(0, BYTE_ORDER_MARK);
             notes.push_str(" The file keeps its encoding and byte order mark.");
@@ -113,7 +136,7 @@ impl TextFile {
             }
             _ => {}
         }
-        Ok((self.encode(files, path, text).await?, notes))
+        (text, notes)
     }
 }
 

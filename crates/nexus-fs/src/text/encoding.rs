@@ -7,21 +7,18 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_text::{Decoded, Detected, ENCODING_KEY};
 
-use crate::compute::compute;
 use crate::forks::is_forked;
 use crate::keys;
-use crate::resources::LARGE_TEXT_BYTES;
+use crate::resources::compute_on_text;
 use crate::session::Session;
 use crate::types::{At, Ino};
 use crate::view::View;
 
 /// Works like [`Detected::is_plain_utf8`], but scans a large text as heavy work.
-pub(crate) async fn is_plain_utf8(text: &Bytes) -> Result<bool> {
-    if text.len() as u64 <= LARGE_TEXT_BYTES {
-        return Ok(Detected::is_plain_utf8(text));
-    }
+#[doc(hidden)]
+pub async fn is_plain_utf8(text: &Bytes) -> Result<bool> {
     let text = text.clone();
-    compute(move || Detected::is_plain_utf8(&text)).await
+    compute_on_text(text.len(), move || Detected::is_plain_utf8(&text)).await
 }
 
 /// Returns the encoding that a user set for a file, as the user wrote it. The caller must have

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::{as_nodejs_error, path, text_result};
 use crate::line_endings;
-use crate::rewrite::{rewrite, whole_text};
+use crate::rewrite::{dry_run, rewrite};
 use crate::tools::Call;
 
 /// The number of context lines around each change in the diff.
@@ -25,7 +25,7 @@ pub(super) struct Edits {
     dry_run: bool,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Edit {
     old_text: String,
@@ -34,16 +34,15 @@ struct Edit {
 
 pub(super) async fn edit(call: &Call<'_>, ask: Edits) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
-    let change = |text: &str| {
+    let (edits, label) = (ask.edits, path.clone());
+    let change = move |text: &str| {
         let old = text.replace("\r\n", "\n");
-        let new = edited(&old, &ask.edits)?;
-        let difference = difference(&old, &new, &path);
+        let new = edited(&old, &edits)?;
+        let difference = difference(&old, &new, &label);
         Ok((line_endings::restore(text, &new), difference))
     };
     let difference = match ask.dry_run {
-        true => whole_text(call, &path)
-            .await
-            .and_then(|file| Ok(change(&file.text)?.1)),
+        true => dry_run(call, &path, change).await,
         false => rewrite(call, &path, change).await,
     };
     Ok(text_result(

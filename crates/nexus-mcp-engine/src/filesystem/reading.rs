@@ -1,7 +1,11 @@
 //! The filesystem profile's tools that read text files, media files and several files at once.
 
+use std::ops::Range;
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use nexus_fs::compute_on_text;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_types::Etag;
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
@@ -53,22 +57,11 @@ pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
         text,
         etag,
     } = fetch(call, &path).await?;
-    let all = text.lines().count();
-    let text = match (head, tail) {
-        (Some(count), _) => {
-            call.seen.shown_excerpt(&path, etag, 0..count.min(all), all);
-            first(&text, count)
-        }
-        (None, Some(count)) => {
-            let skipped = text.split('\n').count().saturating_sub(count);
-            call.seen.shown_excerpt(&path, etag, skipped..all, all);
-            last(&text, count)
-        }
-        (None, None) => {
-            call.seen.is(&path, etag);
-            text
-        }
-    };
+    let (text, shown) = compute_on_text(text.len(), move || excerpt(text, head, tail)).await?;
+    match shown {
+        Some((lines, all)) => call.seen.shown_excerpt(&path, etag, lines, all),
+        None => call.seen.is(&path, etag),
+    }
     let mut result = text_result(note + &text);
     // The line stays out of the text, which the client may write back.
     result.content.extend(doubt.map(ContentBlock::text));
@@ -110,7 +103,7 @@ async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
         .and_then(TextFile::note)
         .map(|it| format!("[{it}]\n"));
     let (note, text) = match file {
-        Some(file) => (String::new(), file.text),
+        Some(file) => (String::new(), Arc::unwrap_or_clone(file.text)),
         None => match convert(call, path, None).await {
             Ok(Converted { text, note, .. }) => (format!("[{note}]\n"), text),
             // The reference server shows every file as lossy UTF-8.
@@ -127,6 +120,24 @@ async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
         text,
         etag,
     })
+}
+
+/// Cuts a text to its first or last lines. If it does, it also returns their range and the number
+/// of all lines.
+fn excerpt(
+    text: String,
+    head: Option<usize>,
+    tail: Option<usize>,
+) -> (String, Option<(Range<usize>, usize)>) {
+    let all = text.lines().count();
+    match (head, tail) {
+        (Some(count), _) => (first(&text, count), Some((0..count.min(all), all))),
+        (None, Some(count)) => {
+            let skipped = text.split('\n').count().saturating_sub(count);
+            (last(&text, count), Some((skipped..all, all)))
+        }
+        (None, None) => (text, None),
+    }
 }
 
 fn first(text: &str, count: usize) -> String {

@@ -2,7 +2,9 @@
 //! image.
 
 use std::ops::Range;
+use std::sync::Arc;
 
+use nexus_fs::compute_on_text;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_text::{COMPOUND_FILE, Format};
 use schemars::JsonSchema;
@@ -46,7 +48,7 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
         Err(refusal) if refusal.kind() == Kind::LimitExceeded && !ask.source => {
             let at = call.files.revision_of(&path, ask.version).await?;
             let large = convert_large(call, &path, at).await;
-            return Ok(large.ok_or(refusal)?.page(&ask, None));
+            return large.ok_or(refusal)?.page(&ask, None).await;
         }
         file => file?,
     };
@@ -67,7 +69,7 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
                     // The conversion must not be written over the source.
                     call.seen.is(&path, None);
                 }
-                return Ok(mail.page(&ask, Some(MAIL_HINT.to_owned())));
+                return mail.page(&ask, Some(MAIL_HINT.to_owned())).await;
             }
             Err(error) => {
                 failure = Some(format!(
@@ -84,9 +86,9 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
                 "the file is not plain text, so it has no source; read it without `source`";
             return Err(Error::unsupported(message).with("path", &path));
         }
-        return Ok(convert(call, &path, at).await?.page(&ask, None));
+        return convert(call, &path, at).await?.page(&ask, None).await;
     };
-    let page = Page::of(&plain.text, &ask);
+    let page = Page::compute(Arc::clone(&plain.text), &ask).await?;
     let mut etag = None;
     if ask.version.is_none() {
         call.seen
@@ -125,9 +127,14 @@ struct Page {
 }
 
 impl Page {
-    fn of(text: &str, ask: &Read) -> Self {
-        let first = ask.offset.unwrap_or(1).max(1) - 1;
-        let bytes_max = ask.offset.map_or(LINE_BYTES_MAX, |_| LONG_LINE_BYTES_MAX);
+    async fn compute(text: Arc<String>, ask: &Read) -> Result<Self> {
+        let (offset, limit) = (ask.offset, ask.limit);
+        compute_on_text(text.len(), move || Self::of(&text, offset, limit)).await
+    }
+
+    fn of(text: &str, offset: Option<usize>, limit: Option<usize>) -> Self {
+        let first = offset.unwrap_or(1).max(1) - 1;
+        let bytes_max = offset.map_or(LINE_BYTES_MAX, |_| LONG_LINE_BYTES_MAX);
         let mut page = Self {
             lines: Lines::default(),
             whole: first..first,
@@ -135,7 +142,7 @@ impl Page {
             cut: None,
         };
         let wanted = text.lines().enumerate().skip(first);
-        for (index, line) in wanted.take(ask.limit.unwrap_or(LINES)) {
+        for (index, line) in wanted.take(limit.unwrap_or(LINES)) {
             let number = index + 1;
             let line = format!("{number:>6}\t{line}");
             if !page.lines.add_up_to(&line, bytes_max) {
@@ -183,8 +190,9 @@ pub(crate) struct Converted {
 }
 
 impl Converted {
-    fn page(self, ask: &Read, hint: Option<String>) -> Answer {
-        Page::of(&self.text, ask).ending_with([Some(self.note), hint])
+    async fn page(self, ask: &Read, hint: Option<String>) -> Result<Answer> {
+        let page = Page::compute(Arc::new(self.text), ask).await?;
+        Ok(page.ending_with([Some(self.note), hint]))
     }
 }
 

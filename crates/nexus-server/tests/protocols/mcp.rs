@@ -14,6 +14,8 @@ use crate::support::Answer;
 
 #[path = "mcp/filesystem.rs"]
 mod filesystem;
+#[path = "mcp/large_texts.rs"]
+mod large_texts;
 #[path = "mcp/memory.rs"]
 mod memory;
 #[path = "mcp/sessions.rs"]
@@ -129,17 +131,17 @@ impl<'s> Agent<'s> {
     }
 }
 
-async fn put(server: &Server, path: &str, text: &'static str) {
+async fn put(server: &Server, path: &str, text: &str) {
     if let Some(mounted) = &server.mounted {
         mounted
             .admin
-            .write(path, text.into(), Default::default())
+            .write(path, text.to_owned().into(), Default::default())
             .await
             .unwrap();
         return;
     }
     let files = server.zone.session(Context::system());
-    let written = files.write(path, text.into(), WriteOptions::default());
+    let written = files.write(path, text.to_owned().into(), WriteOptions::default());
     written.await.unwrap();
 }
 
