@@ -10,6 +10,7 @@
 mod bench;
 mod client;
 mod load;
+mod mcp;
 mod node;
 mod queue;
 mod soak;

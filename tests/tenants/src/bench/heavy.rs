@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::client::{Client, expect};
 use crate::load::{in_parallel, prose};
+use crate::mcp::Session;
 
 const MB: usize = 1_000_000;
 /// An account allows one login a second, so the logins are spread over many.
@@ -25,6 +26,8 @@ pub(super) enum Kind {
     Merge,
     /// An edit of a text of 38 MB. Each client has its own copy.
     Edit,
+    /// An agent reads the first page of such a text over MCP, and edits it.
+    Mcp,
     /// A new HTML document of 256 KiB, until it is parsed and indexed.
     Documents,
     /// A new text of 64 KiB, until it is indexed and embedded.
@@ -64,7 +67,7 @@ impl Kind {
                 admin.write("/ours/text", changed(&text, 0))?;
                 admin.write("/theirs/text", changed(&text, 100))?;
             }
-            Self::Edit => {
+            Self::Edit | Self::Mcp => {
                 admin.write(
                     "/0.txt",
                     prose(0, 19 * MB) + "edits:\n" + &prose(1, 19 * MB),
@@ -107,6 +110,7 @@ impl Kind {
                 "edits:",
                 &format!("edits: {unit}"),
             ),
+            Self::Mcp => read_and_edit(Session::open(client)?, &format!("/{index}.txt"), unit),
             Self::Documents => {
                 let body = prose(unit, MIB / 4).replace('\n', "</p><p>");
                 let page = format!("<!doctype html><html><body><p>{body}</p></body></html>");
@@ -141,6 +145,15 @@ fn changed(text: &str, first: usize) -> String {
     lines
         .flat_map(|(index, line)| [if index % 200 == first { "changed " } else { "" }, line])
         .collect()
+}
+
+fn read_and_edit(mut agent: Session<'_>, path: &str, unit: usize) -> Result<()> {
+    let page = agent.call("read", json!({"path": path, "limit": 10}))?;
+    ensure!(page.contains("continue with offset 11"), "{page}");
+    let new = format!("edits: {unit}");
+    let edit = json!({"path": path, "old_string": "edits:", "new_string": new});
+    agent.call("edit", edit)?;
+    agent.close()
 }
 
 fn create_accounts(mut admin: Client, half: usize) -> Result<()> {

@@ -14,10 +14,10 @@ use nexus_peers::noise::noise;
 use nexus_peers::report::MIB;
 use serde_json::json;
 
-use super::mcp::Session;
 use super::{AGENTS_PER_ZONE, Done};
 use crate::client::{Client, Refusal, expect, text};
 use crate::load::{pick, prose};
+use crate::mcp::Session;
 
 /// A prime above the sum of the shares. Stepping by it mixes the tasks, and gives each exactly its
 /// share. With random choices, the use of the disk would drift as if it grew.
