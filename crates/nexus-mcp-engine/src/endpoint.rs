@@ -9,6 +9,7 @@ use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full};
 use nexus_dispatch::Dispatcher;
+use nexus_resources::Tenant;
 use nexus_service_api::Context;
 use parking_lot::Mutex;
 use rmcp::transport::streamable_http_server::session::local::LocalSessionManager;
@@ -52,8 +53,10 @@ impl Endpoint {
     /// Handles an HTTP request, which must have the caller's [`Context`] among its extensions.
     pub async fn handle(
         &self,
-        request: Request<Full<Bytes>>,
+        mut request: Request<Full<Bytes>>,
     ) -> Response<BoxBody<Bytes, Infallible>> {
+        // The handler runs in a task of its own.
+        request.extensions_mut().insert(Tenant::current());
         let owner = request.extensions().get::<Context>().map(fair_map::owner);
         let ends_session = request.method() == Method::DELETE;
         let mut busy = session_id(request.headers()).and_then(|id| self.sessions.lock().get(&id));

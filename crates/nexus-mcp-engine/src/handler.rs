@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use http::request::Parts;
 use nexus_dispatch::{Dispatcher, ZoneClient};
+use nexus_resources::Tenant;
 use nexus_service_api::Context;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, ContentBlock, GetPromptRequestParams,
@@ -179,6 +180,8 @@ impl ServerHandler for Handler {
             })?;
             Box::pin(workflows::run(&call, workflow, arguments))
         };
+        let tenant = caller(&context)?.0.extensions.get::<Tenant>();
+        let work = tenant.copied().unwrap_or_default().scope(work);
         // Stop the work if the client cancels the call or disconnects.
         let answer = context.ct.run_until_cancelled(work);
         let Some(answer) = answer.await else {

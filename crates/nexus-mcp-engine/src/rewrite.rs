@@ -59,12 +59,12 @@ pub(crate) async fn rewrite(
         let Some(changed) = changed else {
             return Ok(said);
         };
-        let precondition = file.unchanged();
+        let (precondition, etag) = (file.unchanged(), file.etag);
         let options = ask!(WriteOptions { precondition });
         let bytes = file.encode(&call.files, path, changed).await?;
         match call.files.write(path, bytes, options).await {
             Ok(written) => {
-                if call.seen.of(path) == file.etag {
+                if call.seen.of(path) == etag {
                     call.seen.rebase(path, etag_after(&written));
                 }
                 return Ok(said);

@@ -23,6 +23,8 @@ pub(crate) struct TextFile {
     pub(crate) text: Arc<String>,
     pub(crate) etag: Option<Etag>,
     pub(crate) detected: Detected,
+    /// Keeps the content's share of the memory budget reserved while the text waits for its turn.
+    _stored: Bytes,
 }
 
 impl TextFile {
@@ -42,24 +44,25 @@ impl TextFile {
             true => None,
             false => encoding_setting(files, path).await?,
         };
-        let bytes = bytes.clone();
+        let (stored, bytes) = (bytes.clone(), bytes.clone());
         let decoded =
             compute_on_text(bytes.len(), move || Decoded::of(&bytes, setting.as_deref())).await?;
         Ok(decoded.map(|Decoded { text, detected }| Self {
             text: Arc::new(text),
             etag,
             detected,
+            _stored: stored,
         }))
     }
 
-    /// Runs `work` on this file and on `more` bytes of other text, as heavy work if they are large.
+    /// Runs `work` on this file, as heavy work if the file and `extra_bytes` together are large.
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
-        more: usize,
+        extra_bytes: usize,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T> {
         let file = self.clone();
-        compute_on_text(file.text.len() + more, move || work(&file)).await
+        compute_on_text(file.text.len() + extra_bytes, move || work(&file)).await
     }
 
     /// Returns what the model must know if some letters may be wrong.
@@ -84,7 +87,8 @@ impl TextFile {
         etag.map_or(Precondition::Exists, Precondition::Etag)
     }
 
-    pub(crate) async fn encode(&self, files: &Files, path: &str, text: String) -> Result<Bytes> {
+    /// Takes the file, so that its memory is free before the write reserves more.
+    pub(crate) async fn encode(self, files: &Files, path: &str, text: String) -> Result<Bytes> {
         let mut encoding = self.detected.encoding_for(&text);
         // The setting of a file that is all ASCII has not mattered until now.
         if !text.is_ascii() && self.text.is_ascii() && !encoding.is_utf16() {
@@ -99,7 +103,7 @@ impl TextFile {
     /// encoding and line endings, which the model cannot see. With `keeps_line_ends`, a `text`
     /// without CRLF gets the file's line endings.
     pub(crate) async fn replacement(
-        &self,
+        self,
         files: &Files,
         path: &str,
         text: &str,

@@ -40,7 +40,8 @@ pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult>
 /// between the check and the write.
 async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<String>> {
     let current = TextFile::read_if_exists(&call.files, path).await?;
-    if current.is_some() && call.seen.has_only_an_excerpt(path) {
+    let exists = current.is_some();
+    if exists && call.seen.has_only_an_excerpt(path) {
         let error = Error::conflict(
             "only the first or last lines of the file were read, and writing it would \
              drop the other lines; read the whole file first, or change part of it with \
@@ -49,21 +50,21 @@ async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<
         return Err(error.with("path", path));
     }
     // Unlike `read`, this profile shows line endings unchanged, so it also stores them as given.
-    let ((bytes, mut notes), precondition) = match &current {
+    let (precondition, (bytes, mut notes)) = match current {
         Some(current) => (
+            current.unchanged(),
             current
                 .replacement(&call.files, path, content, false)
                 .await?,
-            current.unchanged(),
         ),
         None => {
             lookalike::check_new(&call.files, path).await?;
             let content = (content.to_owned().into(), String::new());
-            (content, Precondition::Absent)
+            (Precondition::Absent, content)
         }
     };
     let options = ask!(WriteOptions { precondition });
-    let changed = match call.seen.of(path).filter(|_| current.is_some()) {
+    let changed = match call.seen.of(path).filter(|_| exists) {
         Some(base) => match call.files.merge(path, bytes, base).await {
             Ok(written) if written.merged => {
                 notes.push_str(

@@ -57,11 +57,19 @@ pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
         text,
         etag,
     } = fetch(call, &path).await?;
-    let (text, shown) = compute_on_text(text.len(), move || excerpt(text, head, tail)).await?;
-    match shown {
-        Some((lines, all)) => call.seen.shown_excerpt(&path, etag, lines, all),
-        None => call.seen.is(&path, etag),
-    }
+    let text = match head.or(tail) {
+        Some(count) => {
+            let cut = if head.is_some() { first } else { last };
+            let excerpt = compute_on_text(text.len(), move || cut(&text, count)).await?;
+            call.seen
+                .shown_excerpt(&path, etag, excerpt.lines, excerpt.all);
+            excerpt.text
+        }
+        None => {
+            call.seen.is(&path, etag);
+            text
+        }
+    };
     let mut result = text_result(note + &text);
     // The line stays out of the text, which the client may write back.
     result.content.extend(doubt.map(ContentBlock::text));
@@ -109,7 +117,7 @@ async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
             // The reference server shows every file as lossy UTF-8.
             Err(error) if error.kind() == Kind::Unsupported => (
                 "[this is a lossy conversion of a binary file, which cannot be edited or written back]\n".to_owned(),
-                String::from_utf8_lossy(&bytes).into_owned(),
+                compute_on_text(bytes.len(), move || String::from_utf8_lossy(&bytes).into_owned()).await?,
             ),
             Err(error) => return Err(error),
         },
@@ -122,34 +130,36 @@ async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
     })
 }
 
-/// Cuts a text to its first or last lines. If it does, it also returns their range and the number
-/// of all lines.
-fn excerpt(
+/// The first or the last lines of a text.
+struct Excerpt {
     text: String,
-    head: Option<usize>,
-    tail: Option<usize>,
-) -> (String, Option<(Range<usize>, usize)>) {
+    /// Its lines, counted from 0.
+    lines: Range<usize>,
+    /// The number of lines in the whole text.
+    all: usize,
+}
+
+fn first(text: &str, count: usize) -> Excerpt {
     let all = text.lines().count();
-    match (head, tail) {
-        (Some(count), _) => (first(&text, count), Some((0..count.min(all), all))),
-        (None, Some(count)) => {
-            let skipped = text.split('\n').count().saturating_sub(count);
-            (last(&text, count), Some((skipped..all, all)))
-        }
-        (None, None) => (text, None),
+    let lines = text.strip_suffix('\n').unwrap_or(text).split('\n');
+    Excerpt {
+        text: lines.take(count).collect::<Vec<_>>().join("\n"),
+        lines: 0..count.min(all),
+        all,
     }
 }
 
-fn first(text: &str, count: usize) -> String {
-    let lines = text.strip_suffix('\n').unwrap_or(text).split('\n');
-    lines.take(count).collect::<Vec<_>>().join("\n")
-}
-
 /// Returns the last `count` lines. A trailing newline counts as one more, empty line.
-fn last(text: &str, count: usize) -> String {
+fn last(text: &str, count: usize) -> Excerpt {
+    let all = text.lines().count();
     let text = text.replace("\r\n", "\n");
     let lines: Vec<&str> = text.split('\n').collect();
-    lines[lines.len().saturating_sub(count)..].join("\n")
+    let skipped = lines.len().saturating_sub(count);
+    Excerpt {
+        text: lines[skipped..].join("\n"),
+        lines: skipped..all,
+        all,
+    }
 }
 
 #[derive(Deserialize)]

@@ -1,6 +1,7 @@
 //! Tests that the tools work on a large text outside the threads that serve requests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, poll};
@@ -8,10 +9,12 @@ use nexus_resources::{Tenant, cpu};
 use nexus_service_api::{PrincipalKind, Rights};
 use serde_json::{Value, json};
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
+use tokio::time::timeout;
 
 use super::{Agent, Server, put, text};
 
 const PATH: &str = "/memories/log";
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Jobs of other tenants, which hold every slot for heavy work until they are dropped. One more
 /// job is waiting.
@@ -40,9 +43,10 @@ impl Neighbours {
         }
     }
 
-    /// Frees the slots as soon as another job waits for one.
+    /// Frees the slots as soon as another job waits for one, unless that job is charged to the node.
     async fn give_way(self) {
-        while cpu::load().waiting == 1 {
+        let of_node = || cpu::GENERAL.waiting_in_zone() as u64;
+        while cpu::load().waiting == 1 + of_node() {
             tokio::task::yield_now().await;
         }
     }
@@ -79,14 +83,14 @@ async fn only_a_large_text_waits_for_its_turn_among_heavy_work() {
         for (address, tool, arguments, expected) in calls() {
             let agent = Agent::start_at(&server, address, key.clone()).await;
             let neighbours = Neighbours::start().await;
-            let mut call = agent.call(tool, arguments).boxed();
+            let mut call = timeout(PATIENCE, agent.call(tool, arguments)).boxed();
             if is_large {
                 tokio::select! {
-                    _ = &mut call => panic!("{tool} did not wait for its turn"),
+                    _ = &mut call => panic!("{tool} did not wait for its zone's turn"),
                     () = neighbours.give_way() => {}
                 }
             }
-            let result = call.await.unwrap();
+            let result = call.await.unwrap().unwrap();
             assert!(result.contains(expected), "{tool}: {result}");
         }
         let edits = json!([{ "oldText": "first", "newText": "1st" }]);
