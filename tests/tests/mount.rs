@@ -12,6 +12,7 @@ mod flushes;
 mod kills;
 mod large_directory;
 mod new_directories;
+mod new_readers;
 mod proposed_commits;
 mod proposed_repacks;
 mod proposing;

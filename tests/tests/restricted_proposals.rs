@@ -22,7 +22,7 @@ fn id_of(agent: &Cli) -> String {
 fn changes_in_a_removed_restricted_directory_stay_private() {
     for removal in [
         "rm -r /p/hr",
-        "rm -r /p/hr; write -p /p/hr/pay open",
+        "rm -r /p/hr; mkdir /p/hr; write /p/hr/pay open",
         "rm /p/hr/pay; mv /p/hr /p/staff",
     ] {
         let home = Home::new();

@@ -204,6 +204,8 @@ impl RequestError {
                 let number = errno(&error);
                 if number.code() == Errno::EIO.code() {
                     tracing::error!(operation, ?error, "failed");
+                } else if error.fact("restricted").is_some() {
+                    tracing::warn!(operation, ?error, "refused");
                 } else {
                     tracing::debug!(operation, ?error, "refused");
                 }

@@ -34,12 +34,22 @@ impl Core {
         }
     }
 
+    /// Creates a directory. A desktop's trash is refused, because the files that are deleted from
+    /// restricted directories would be moved there, and get the roles of the root.
     pub(crate) async fn mkdir(
         &self,
         parent: INodeNo,
         name: &OsStr,
         by: Creator,
     ) -> FuseResult<Stat> {
+        if Ino(parent.0) == Ino::ROOT && is_desktop_trash(name) {
+            tracing::warn!(
+                ?name,
+                "refused a trash, in which others could read restricted files; delete the files \
+                 instead, which `nexus undo` can revert"
+            );
+            return Err(Errno::EPERM.into());
+        }
         self.make(parent, name, NewKind::Directory, by).await
     }
 
@@ -145,6 +155,13 @@ impl Core {
         debug_assert_eq!(stat.kind, FileKind::Symlink);
         Ok(stat.target.ok_or(Errno::EINVAL)?)
     }
+}
+
+/// Returns whether a name is `.Trash-UID`, which programs that follow the freedesktop.org trash
+/// specification create in the root of a filesystem.
+fn is_desktop_trash(name: &OsStr) -> bool {
+    let uid = name.to_str().and_then(|name| name.strip_prefix(".Trash-"));
+    uid.is_some_and(|uid| uid.parse::<u32>().is_ok())
 }
 
 pub(crate) fn key(directory: INodeNo, name: &OsStr) -> Key {

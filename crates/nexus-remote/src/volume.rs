@@ -278,6 +278,9 @@ impl Volume for RemoteVolume {
         // The client repeats the call itself, under an idempotency key.
         let renamed = client.rename(&rename.from, &rename.to, options);
         let changed = Retry::new(self.shared.patience).once(renamed).await?;
+        for warning in &changed.warnings {
+            tracing::warn!(warning, "a move may have widened access");
+        }
         let ino = changed.stat.map(|stat| Ino(stat.ino));
         Ok(ino.inspect(|ino| self.shared.prefetching.invalidate(ino.0)))
     }

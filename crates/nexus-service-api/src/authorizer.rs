@@ -69,6 +69,12 @@ pub trait Authorizer: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether [`restricts`](Self::restricts) can be true for any directory. The test must
+    /// be fast. While it is false, nothing guards the paths of restricted directories.
+    fn may_restrict(&self) -> bool {
+        false
+    }
+
     /// Returns whether one of these directories is restricted or denies access to a subject.
     ///
     /// # Errors

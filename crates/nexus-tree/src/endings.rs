@@ -91,6 +91,19 @@ impl View<'_> {
         Ok(Some(end).filter(|_| ended.since == since.0))
     }
 
+    /// Returns the entry that has a name, or else the last one that had it, as far as history knows.
+    pub(crate) async fn last_entry(&self, parent: u64, name: &str) -> Result<Option<DentryRecord>> {
+        if let Some((dentry, _)) = self.stored_dentry(parent, name).await? {
+            return Ok(Some(dentry));
+        }
+        let mut last = self
+            .last_ended(keys::dentry_history(parent, name), 1)
+            .await?;
+        let last = last.pop().filter(|(_, ended)| ended.collected().is_none());
+        last.map(|(end, ended)| records::decode(ended.into_state(end)?))
+            .transpose()
+    }
+
     /// Returns the revision at which a name last stopped pointing to an inode.
     async fn end_of(&self, parent: u64, name: &str, ino: u64) -> Result<Option<Revision>> {
         const LOOK_MAX: usize = 100;

@@ -29,6 +29,7 @@ mod make;
 mod moving;
 mod remove;
 mod rename;
+mod reopening;
 mod transfer;
 mod warnings;
 mod write;

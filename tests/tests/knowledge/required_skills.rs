@@ -143,6 +143,7 @@ fn a_required_skill_must_be_visible_and_approved() {
     ok(&admin, &format!("skills approve {id}"));
     ok(&admin, "skills install /drafts/forms --tier shared");
 
+    ok(&bob, "mkdir /drafts/pdf");
     skill(&bob, "/drafts/pdf", "[forms]");
     refused(&bob, "skills publish /drafts/pdf", "pdf -> forms -> pdf");
 }

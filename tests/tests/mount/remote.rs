@@ -63,9 +63,12 @@ impl Remote {
         self.root().join(name)
     }
 
+    pub(super) fn process(&self) -> &Process {
+        self.process.as_ref().expect("it is mounted")
+    }
+
     pub(super) fn signal(&self, signal: Signal) {
-        let process = self.process.as_ref().expect("it is mounted");
-        let pid = Pid::from_raw(process.id().cast_signed()).expect("it has started");
+        let pid = Pid::from_raw(self.process().id().cast_signed()).expect("it has started");
         kill_process(pid, signal).expect("it is our own process");
     }
 

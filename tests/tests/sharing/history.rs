@@ -255,7 +255,7 @@ fn a_restore_does_not_pass_over_the_replacement_of_a_subzone() {
     check(true, |admin, leaks| {
         all(
             admin,
-            "write /p/hr/pay secret; snapshots create /p good; mv /p/hr /p/old; write -p /p/hr/pay new",
+            "write /p/hr/pay secret; snapshots create /p good; mv /p/hr /p/old; mkdir /p/hr; write /p/hr/pay new",
         );
         says(
             admin,

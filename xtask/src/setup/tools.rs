@@ -34,6 +34,7 @@ pub(crate) const FOR_PROGRAMS: &[Tool] = &[
     SSH,
     STRACE,
     Tool::Package("iproute2", "command -v ip"),
+    Tool::Package("libglib2.0-bin", "command -v gio"),
     Tool::Package("ripgrep", "command -v rg"),
     Tool::Package("vim", "command -v vim"),
 ];

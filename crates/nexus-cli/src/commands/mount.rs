@@ -25,6 +25,8 @@ mod unmount;
 
 #[cfg(target_os = "linux")]
 pub(super) use crate::os::signals;
+#[cfg(target_os = "linux")]
+pub(super) use unmount::mount_points;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\

@@ -160,7 +160,9 @@ pub(super) async fn send_batch(
         rest.extend(attributes);
     }
     if !batch.is_empty() {
-        client.batch(batch, Durability::Relaxed).await?;
+        for changed in client.batch(batch, Durability::Relaxed).await? {
+            crate::report::warn_all(&changed.warnings);
+        }
     }
     let mut set = futures::stream::iter(rest)
         .map(|(path, attributes, set)| {

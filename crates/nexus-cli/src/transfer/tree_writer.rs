@@ -36,6 +36,9 @@ pub(crate) struct TreeWriter {
     open: Vec<OpenDirectory>,
     batch: Vec<Step>,
     batch_bytes: u64,
+    /// Whether the batch creates a directory in an existing one. No later write may overtake it, because the node
+    /// refuses to create the former path of a restricted directory as a mere parent.
+    begins_tree: bool,
     tasks: Tasks,
     links: Vec<Link>,
     left: Vec<(String, Attributes)>,
@@ -66,6 +69,7 @@ impl TreeWriter {
             open: Vec::new(),
             batch: Vec::new(),
             batch_bytes: 0,
+            begins_tree: false,
             tasks: Tasks::new(IN_FLIGHT),
             links: Vec::new(),
             left: Vec::new(),
@@ -92,6 +96,7 @@ impl TreeWriter {
             false => None,
         };
         if there.is_none() {
+            self.begins_tree |= self.open.last().is_none_or(|parent| parent.there.is_some());
             self.push(Step::Mkdir(join(&self.top, path)), 0).await?;
         }
         self.open.push(OpenDirectory {
@@ -130,6 +135,9 @@ impl TreeWriter {
             there,
         };
         if streamed {
+            if self.begins_tree {
+                self.send().await?;
+            }
             let send = send_large(self.client.clone(), planned, self.progress.clone());
             return self.tasks.spawn(send).await;
         }
@@ -292,13 +300,12 @@ impl TreeWriter {
         if steps.is_empty() {
             return Ok(());
         }
-        self.tasks
-            .spawn(send_batch(
-                self.client.clone(),
-                steps,
-                self.progress.clone(),
-            ))
-            .await
+        let send = send_batch(self.client.clone(), steps, self.progress.clone());
+        if std::mem::take(&mut self.begins_tree) {
+            self.tasks.count(send.await?);
+            return Ok(());
+        }
+        self.tasks.spawn(send).await
     }
 
     async fn flush_deferred_if_full(&mut self) -> Result<()> {

@@ -36,7 +36,7 @@ impl Inodes {
     }
 
     /// Works like [`rename`](Self::rename), and returns the attributes that the commit left on the
-    /// renamed inode, if the node sends them.
+    /// renamed inode, if the node sends them. The node's warnings of new readers are logged.
     ///
     /// # Errors
     ///
@@ -56,6 +56,9 @@ impl Inodes {
             durability: self.durability,
         };
         let changed = change!(self.rename, request)?;
+        for warning in &changed.warnings {
+            tracing::warn!(warning, "a move may have widened access");
+        }
         let ino = changed.stat.as_ref().map_or(to.0, |moved| moved.ino);
         self.note_change(ino, Some(Revision(changed.revision)));
         changed.stat.map(received).transpose()

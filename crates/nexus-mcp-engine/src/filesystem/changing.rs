@@ -94,11 +94,13 @@ pub(super) async fn create_directory(call: &Call<'_>, ask: OnePath) -> Result<Ca
         exist_ok: true
     });
     let made = call.files.call(mkdir).await;
-    made.map_err(|error| as_nodejs_error(error, "mkdir", &path))?;
-    Ok(text_result(format!(
-        "Successfully created directory {}",
-        ask.path
-    )))
+    let made = made.map_err(|error| as_nodejs_error(error, "mkdir", &path))?;
+    let done = format!("Successfully created directory {}", ask.path);
+    Ok(with_warnings(done, made.warnings))
+}
+
+fn with_warnings(done: String, warnings: Vec<String>) -> CallToolResult {
+    text_result([vec![done], warnings].concat().join("\n"))
 }
 
 #[derive(Deserialize)]
@@ -110,13 +112,11 @@ pub(super) struct Move {
 pub(super) async fn rename(call: &Call<'_>, ask: Move) -> Result<CallToolResult> {
     let (from, to) = (path(call, &ask.source)?, path(call, &ask.destination)?);
     let moved = call.files.rename(&from, &to, false).await;
-    moved.map_err(|error| match error.kind() {
+    let moved = moved.map_err(|error| match error.kind() {
         Kind::AlreadyExists => Error::already_exists(format!("Destination already exists: {to}")),
         _ => as_nodejs_error(error, "rename", &format!("{from}' -> '{to}")),
     })?;
     call.seen.moved(&from, &to);
-    Ok(text_result(format!(
-        "Successfully moved {} to {}",
-        ask.source, ask.destination
-    )))
+    let done = format!("Successfully moved {} to {}", ask.source, ask.destination);
+    Ok(with_warnings(done, moved.warnings))
 }

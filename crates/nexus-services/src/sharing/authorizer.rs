@@ -389,6 +389,11 @@ impl Authorizer for SharingAuthorizer {
         Some(self.shares().ok()?.delegation(&who.principal)?.from)
     }
 
+    fn may_restrict(&self) -> bool {
+        let has_roles = |it: Arc<Shares>| Ok(!it.relation_store.index()?.engine().is_empty());
+        self.shares().and_then(has_roles).unwrap_or(false)
+    }
+
     fn restricts(&self, inodes: &[u64]) -> Result<bool> {
         self.shares()?.restricts(inodes)
     }

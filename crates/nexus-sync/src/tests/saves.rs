@@ -243,6 +243,8 @@ async fn a_conflict_does_not_return_in_a_new_directory_of_the_same_name() {
     b.write("/d/f", "winner").await;
     settle(&[&a, &b]).await;
     a.remove("/d").await.unwrap();
+    let anew = nexus_fs::MkdirOptions::default();
+    a.files.mkdir("/d", anew).await.unwrap();
     a.write("/d/f", "public").await;
     settle(&[&a, &b]).await;
     assert!(b.conflicts(&b.files).await.is_empty());

@@ -118,7 +118,10 @@ async fn make(tx: &mut Tx<'_>, at: &Child, new: &NewInode, content: &Stored) -> 
     let Slot { parent, name } = free_slot(tx, &place).await?;
     let ino = match &new.kind {
         NewKind::File => create(tx, parent, &name, content, Some(new.mode)).await?,
-        NewKind::Directory => make_directory(tx, parent, &name, &place.path, new.mode).await?,
+        NewKind::Directory => {
+            Box::pin(tx.warn_of_new_directory(&place, None)).await?;
+            make_directory(tx, parent, &name, &place.path, new.mode).await?
+        }
         NewKind::Symlink(target) => make_symlink(tx, target, parent, &name).await?,
     };
     let record = tx.inode_mut(ino).await?;
@@ -157,7 +160,28 @@ async fn remove(tx: &mut Tx<'_>, at: &Child, directory: bool) -> Result<()> {
         return Err(is_a_directory(&place.path));
     }
     check_not_mounted(tx, &place).await?;
-    remove_place(tx, &place, &RemoveOptions::default(), directory).await
+    remove_place(tx, &place, &RemoveOptions::default(), directory).await?;
+    check_not_restricted(tx, &place)
+}
+
+/// Refuses to remove a directory that is restricted or has a denial. Programs such as git remove a
+/// directory that they have emptied, and one that they create in its place would be open. The
+/// removal is staged first, so that its own errors take precedence.
+fn check_not_restricted(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<()> {
+    let authorizer = &tx.tree().authorizer;
+    if place.kind() != Some(FileKind::Directory)
+        || !authorizer.may_restrict()
+        || !authorizer.restricts(&[place.found()?.ino])?
+    {
+        return Ok(());
+    }
+    Err(Error::conflict(
+        "a mount does not remove a restricted directory, because a new one of that name would be \
+         open; use `nexus rm`",
+    )
+    .with("path", &place.path)
+    .with("busy", true)
+    .with("restricted", true))
 }
 
 /// Refuses to remove a mount point, as Linux does, so that `rm -r` on a mount does not unmount it.
@@ -183,7 +207,11 @@ async fn rename(tx: &mut Tx<'_>, from: &Child, to: &Child, replace: Replace) -> 
         replace,
         ..MoveOptions::default()
     };
-    rename_place(tx, &source, &target, &options).await
+    let moved = rename_place(tx, &source, &target, &options).await?;
+    if replace == Replace::Allow && target.chain != source.chain {
+        check_not_restricted(tx, &target)?;
+    }
+    Ok(moved)
 }
 
 async fn check_presence(tx: &mut Tx<'_>, ino: u64, key: &str, must: KeyPresence) -> Result<()> {

@@ -76,6 +76,9 @@ impl Tx<'_> {
                 "create the parent directory first, or use the parents option (-p)",
             ));
         }
+        if missing > 1 {
+            Box::pin(self.check_missing_parents(place, missing - 1)).await?;
+        }
         let mut names = path::names(&place.path).skip(depth);
         let mut so_far = format!(
             "/{}",

@@ -33,6 +33,7 @@ pub(super) async fn mkdir(tx: &mut Tx<'_>, path: &str, options: &MkdirOptions) -
         End::Missing(_) => {
             tx.permit(Action::Create, &place).await?;
             let Slot { parent, name } = tx.slot(&place, options.parents).await?;
+            Box::pin(tx.warn_of_new_directory(&place, None)).await?;
             let mode = options.mode.unwrap_or(DIRECTORY_MODE);
             make_directory(tx, parent, &name, &place.path, mode).await
         }

@@ -78,6 +78,9 @@ pub(super) async fn rename_place(
         None if options.replace == Replace::Exchange => return Err(not_found(&target.path)),
         None => {
             let Slot { parent, name } = tx.slot(target, options.parents).await?;
+            if moved.is_dir() {
+                Box::pin(tx.warn_of_new_directory(target, Some(moved.dentry.ino))).await?;
+            }
             put(tx, &moved, parent, &name, &target.path).await?;
         }
     }

@@ -20,15 +20,15 @@ impl Tx<'_> {
         from: &ResolvedPath<'_>,
         to: &ResolvedPath<'_>,
     ) {
-        // Requests by inode come from a mount, which cannot display a warning.
-        if to.asked.is_some() {
-            return;
-        }
         let mut inodes = to.chain.clone();
         if matches!(to.end, End::Found(_)) {
             inodes.pop();
         }
         inodes.extend(from.chain.last().copied());
+        // Programs in a mount save by renaming within a directory, where the same roles apply.
+        if to.asked.is_some() && inodes == from.chain {
+            return;
+        }
         self.warn(from, &to.path, &inodes).await;
     }
 

@@ -45,11 +45,16 @@ impl Umount {
     }
 }
 
-/// Resolves `directory` to an absolute path, and fails if no zone is mounted there.
-fn mounted_at(directory: &Path) -> Result<PathBuf> {
+/// Returns the folders on which zones are mounted.
+pub(in crate::commands) fn mount_points() -> Result<Vec<PathBuf>> {
     let mounts = fs::read("/proc/self/mounts")
         .map_err(|error| io_error("the list of mounts could not be read", &error))?;
-    let zones: Vec<_> = zones(&mounts).collect();
+    Ok(zones(&mounts).collect())
+}
+
+/// Resolves `directory` to an absolute path, and fails if no zone is mounted there.
+fn mounted_at(directory: &Path) -> Result<PathBuf> {
+    let zones = mount_points()?;
     let mut full = full_name(directory)?;
     for _ in 0..LINKS_MAX {
         if zones.contains(&full) {

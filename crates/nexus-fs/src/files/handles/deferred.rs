@@ -112,7 +112,9 @@ impl Session {
                 Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
                 staged => staged?,
             }
+            let warnings = std::mem::take(&mut tx.warnings);
             if tx.commit(Durability::Relaxed).await?.is_some() {
+                self.log_warnings(&warnings);
                 return Ok(());
             }
             tokio::task::yield_now().await;

@@ -32,8 +32,7 @@ impl Session {
             new,
             content: Arc::new(self.zone.content.nothing()),
         };
-        let changed = self.caller.run(Step::ByInode(step), durability).await?;
-        Ok(changed.into_stat())
+        Ok(self.run_for_mount(step, durability).await?.into_stat())
     }
 
     /// Removes the name of a file or link.
@@ -99,7 +98,21 @@ impl Session {
             to: child(to.0, to.1),
             replace,
         };
-        self.caller.run(Step::ByInode(step), durability).await
+        self.run_for_mount(step, durability).await
+    }
+
+    async fn run_for_mount(&self, step: ByInode, durability: Durability) -> Result<Changed> {
+        let changed = self.caller.run(Step::ByInode(step), durability).await?;
+        self.log_warnings(&changed.warnings);
+        Ok(changed)
+    }
+
+    /// Logs the warnings of new readers, which a mount cannot pass on to its program.
+    pub(super) fn log_warnings(&self, warnings: &[String]) {
+        for warning in warnings {
+            let actor = self.context().principal.actor_in_tree();
+            tracing::warn!(actor, warning, "a mount's change may have widened access");
+        }
     }
 
     async fn write_back_to_replace(&self, from: (Ino, &str), to: (Ino, &str)) -> Result<()> {
@@ -130,8 +143,7 @@ impl Session {
             ino: ino.0,
             at: child(parent, name),
         };
-        let changed = self.caller.run(Step::ByInode(step), durability).await?;
-        let linked = changed.into_stat();
+        let linked = self.run_for_mount(step, durability).await?.into_stat();
         let Some(file) = self.zone.handles.get(ino.0) else {
             return Ok(linked);
         };

@@ -35,7 +35,8 @@ impl Session {
     /// Leases an empty directory, and everything that will be below it, to the caller, who is
     /// identified by its key and its request id. Returns the node's time, or `None` if no lease is
     /// granted. That is the case in forks and attached stores, in a zone with hooks or a nearly
-    /// full quota, below a directory with a quota, and if the caller's rights are restricted.
+    /// full quota, below a directory with a quota, for a directory that is itself restricted, and
+    /// if the caller's rights are limited.
     ///
     /// The caller must [await the recall](Self::await_subtree_recall), and then
     /// [apply](Self::apply_deferred) its changes and [release](Self::release_subtrees) its leases.
@@ -143,10 +144,13 @@ impl Session {
         let (path, chain) = self.caller.permit_inode(Action::Write, top).await?;
         let actions = [Action::Stat, Action::Create, Action::Write, Action::Delete];
         let leases = &self.caller.tree.subtree_leases;
+        let authorizer = &self.zone.authorizer;
         let no_split = self.zone.handles.deferring.try_read();
         let is_granted = no_split.is_ok()
             && !is_forked(top.0)
             && path.len() <= PATH_BYTES_MAX
+            // The holder would defer the directory's removal, which is then refused.
+            && !(authorizer.may_restrict() && authorizer.restricts(&[top.0])?)
             && self.accepts_deferred_changes()
             && chain[1..]
                 .iter()
