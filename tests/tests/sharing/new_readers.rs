@@ -318,3 +318,86 @@ fn the_administrators_above_a_subzone_are_not_new_readers() {
     let said = copy("b");
     assert!(said.contains("bob") && !said.contains("admins"), "{said}");
 }
+
+#[test]
+fn an_earlier_directory_does_not_take_the_place_of_a_restricted_one() {
+    for (restricted, rule) in [
+        ("/p/hr", "restrict"),
+        ("/p/hr/pay", "restrict"),
+        ("/p/hr", "share --with bob --as denied"),
+    ] {
+        let home = Home::new();
+        let node = home.start();
+        let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+        ok(&admin, "write -p /p/hr/pay/ann high");
+        let before = node.http().revision();
+        for line in ["rm -r /p/hr", "write -p /p/hr/pay/ann higher"] {
+            ok(&admin, &format!("--session agent {line}"));
+        }
+        ok(&admin, &format!("{rule} {restricted}"));
+        let restore = format!("restore /p --to {before}");
+        for line in ["undo --session agent", &restore] {
+            let said = format!("{:?}", admin.run(line.split(' ')));
+            assert!(said.contains("place of a restricted one"), "{line}: {said}");
+            assert_eq!(ok(&admin, "cat /p/hr/pay/ann"), "higher");
+            refused(&bob, "cat /p/hr/pay/ann", "no such");
+        }
+        ok(&admin, "undo --session agent --on-conflict force");
+        assert_eq!(ok(&admin, "cat /p/hr/pay/ann"), "high");
+    }
+}
+
+#[test]
+fn the_former_path_of_a_restricted_directory_is_opened_only_on_purpose() {
+    for (away, is_split) in [
+        ("mv /p/hr /p/people", false),
+        ("rm -r /p/hr", false),
+        ("mv /p /q", false),
+        ("mv /p/hr /p/people", true),
+    ] {
+        let home = Home::new();
+        let node = home.start();
+        let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+        ok(&admin, "write -p /p/hr/pay high");
+        ok(&admin, "restrict /p/hr");
+        if is_split {
+            ok(&admin, "zones split /p");
+        }
+        ok(&admin, away);
+        for line in ["write -p /p/hr/pay higher", "mkdir -p /p/hr/2027"] {
+            refused(&admin, line, "take the path of a restricted one");
+        }
+        let said = warnings(&admin, "mkdir -p /p/hr");
+        assert!(said.contains("/hr was restricted, but"), "{away}: {said}");
+        ok(&admin, "write -p /p/hr/2027/plan open");
+        assert_eq!(ok(&bob, "cat /p/hr/2027/plan"), "open");
+    }
+}
+
+#[test]
+fn a_former_restriction_concerns_only_those_who_could_read_the_directory() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    for line in [
+        "mkdir /hr /site /new",
+        "restrict /hr",
+        "restrict /site",
+        "rm /hr",
+        "mv /site /old",
+    ] {
+        ok(&admin, line);
+    }
+    assert_eq!(warnings(&bob, "write -p /hr/mine x"), "");
+    assert!(warnings(&admin, "mv /new /site").contains("/site was restricted, but"));
+    for line in ["restrict /site", "rm /site"] {
+        ok(&admin, line);
+    }
+    std::fs::create_dir(admin.folder().join("site")).unwrap();
+    std::fs::write(admin.folder().join("site/large"), vec![7; 2 << 20]).unwrap();
+    assert!(warnings(&admin, "import site /site").contains("/site was restricted, but"));
+    for _ in 0..2 {
+        assert_eq!(warnings(&bob, "write -p /memories/users/bob/a x"), "");
+        ok(&admin, "rm -r /memories");
+    }
+}

@@ -165,3 +165,40 @@ fn work_that_has_moved_to_another_zone_is_named() {
     assert_eq!(node.http().read("/eng/split").status, 404);
     assert_eq!(ok(&lead, "cat /eng/moved"), "text");
 }
+
+#[test]
+fn both_files_that_were_joined_come_back_although_the_result_has_changed() {
+    let home = Home::new();
+    let node = home.start();
+    let Team {
+        lead, coder, ann, ..
+    } = Team::of(&node);
+    let [a, b] =
+        [10, 30].map(|from| String::from_iter((from..from + 12).map(|n| format!("{n}\n"))));
+    ok(&lead, &format!("write -p /src/a {a}"));
+    ok(&lead, &format!("write /src/b {b}"));
+    for line in [&format!("write /all {a}{b}"), "rm /src/a", "rm /src/b"] {
+        ok(&coder, line);
+    }
+    ok(&ann, &format!("write /all {a}{b}ANN\n"));
+    ok(&lead, "undo --actor agent:coder --on-conflict skip");
+    let read = |path| node.http().read(path).text();
+    assert_eq!(["/src/a", "/src/b", "/all"].map(read), [&a, &b, "ANN\n"]);
+}
+
+#[test]
+fn an_undo_that_would_give_a_document_a_key_twice_is_a_conflict() {
+    let home = Home::new();
+    let node = home.start();
+    let Team {
+        lead, coder, ann, ..
+    } = Team::of(&node);
+    ok(&lead, "write /c.toml port=80\na=1\nb=2\n");
+    ok(&coder, "write /c.toml a=1\nb=2\n");
+    ok(&ann, "write /c.toml a=1\nb=2\nport=81\n");
+    let said = lead.fails(["undo", "--actor", "agent:coder"]);
+    assert!(said.contains("/c.toml"), "{said}");
+    ok(&ann, "write /c.toml a=1\nb=2\nc=3\n");
+    ok(&lead, "undo --actor agent:coder");
+    assert_eq!(ok(&lead, "cat /c.toml"), "port=80\na=1\nb=2\nc=3");
+}

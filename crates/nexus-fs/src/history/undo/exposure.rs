@@ -1,5 +1,6 @@
 //! Keeps an undo from showing content to people who could not read it before: by moving an entry back with
-//! later work that remains, or by returning an entry or its content to a place that has been moved since.
+//! later work that remains, by returning an entry or its content to a place that has been moved since, or by
+//! returning a directory to the place of one that has been restricted.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -9,11 +10,12 @@ use nexus_service_api::Target;
 use nexus_service_api::helpers::none_if;
 
 use super::conflicts::Cause;
-use super::places::{DirectoryPaths, Found};
+use super::places::{DirectoryPaths, Found, is_dir};
 use super::rows::{InodeRows, read_inode};
 use super::structure::{Problem, TreeCheck};
 use crate::history::identity::{Name, before};
 use crate::keys;
+use crate::types::Ino;
 use crate::view::View;
 
 /// The number of names read at a time.
@@ -25,6 +27,8 @@ const SUBZONE_MOVES_OUT: &str = "more people can read the place to which this wo
     see what has been done in its subzone since the move; share it with them first, or force an undo of the move";
 const HAS_MOVED_OUT: &str = "this or its directory has been moved to where more people can read it, and they \
     would see the earlier content; move it back first, or copy that content with `nexus cp --at`";
+const REPLACES_RESTRICTED: &str = "this earlier directory would take the place of a restricted one, and more people \
+    could read it; force an undo and restrict it again, or copy its files with `nexus cp -r --at`";
 
 /// The inodes on the former paths of directories, each with the revision since which that path had held.
 #[derive(Default)]
@@ -62,7 +66,7 @@ impl TreeCheck<'_, '_> {
         now: &mut DirectoryPaths<'_>,
         after: &mut DirectoryPaths<'_>,
     ) -> Result<Vec<Problem>> {
-        let (mut problems, mut returning) = (Vec::new(), Vec::new());
+        let (mut problems, mut returning) = (self.lifted_restrictions().await?, Vec::new());
         for (ino, moves) in &self.plan.moves {
             for (index, to) in moves.gained.iter().enumerate() {
                 let (from, left) = (moves.lost.get(index), self.first_write_to(to));
@@ -99,6 +103,49 @@ impl TreeCheck<'_, '_> {
             }
         }
         Ok(problems)
+    }
+
+    /// Returns the directories that would take the path of a restricted one, or of one above it. Roles stay with
+    /// their inode, so the path would be open again.
+    async fn lifted_restrictions(&self) -> Result<Vec<Problem>> {
+        let (authorizer, mut problems) = (&self.tx.tree().authorizer, Vec::new());
+        if !authorizer.may_restrict() || !self.plan.names.values().flatten().any(is_dir) {
+            return Ok(problems);
+        }
+        let root = Target {
+            path: "/",
+            inodes: &[Ino::ROOT.0],
+        };
+        for restricted in authorizer.restricted_below(root).await? {
+            let loses_name = |name: Name| self.plan.names.contains_key(&name);
+            if names_on(&restricted).any(loses_name)
+                && let Some(other) = self.directory_after(&restricted.0).await?
+                && let Some(&ino) = other.1.iter().find(|ino| !restricted.1.contains(ino))
+                && self.gains_readers(&restricted, &other).await?
+            {
+                // A restore would override a conflict that can be forced.
+                let cause = Cause::exposure(None, !self.is_restore, REPLACES_RESTRICTED);
+                problems.push(Problem { ino, cause });
+            }
+        }
+        Ok(problems)
+    }
+
+    /// Returns the directory that a path would lead to after the plan.
+    async fn directory_after(&self, path: &str) -> Result<Option<Found>> {
+        let mut chain = vec![Ino::ROOT.0];
+        for name in path.split('/').skip(1) {
+            let name = (chain[chain.len() - 1], name.to_owned());
+            let dentry = match self.plan.names.get(&name) {
+                Some(planned) => *planned,
+                None => self.tx.view().dentry(name.0, &name.1).await?.map(|it| it.0),
+            };
+            match dentry.filter(is_dir) {
+                Some(dentry) => chain.push(dentry.ino),
+                None => return Ok(None),
+            }
+        }
+        Ok(Some((path.to_owned(), chain)))
     }
 
     /// Returns whether an entry gains readers by the name `to`, compared with the name `from` or, if it has been

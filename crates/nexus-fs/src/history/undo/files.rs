@@ -64,9 +64,11 @@ impl Rows {
                 && (has_made || !ours(freed))
             {
                 let moved = identity.transfer(ino, freed).await?;
-                next = moved
-                    .filter(|it| !ours(freed) || touched.inodes.contains_key(&it.new))
-                    .or(next);
+                // A file that we deleted returns by itself, unless it surely lives on in our copy.
+                let lives_on = |it: &Handover| {
+                    it.verdict == Verdict::Same && touched.inodes.contains_key(&it.new)
+                };
+                next = moved.filter(|it| !ours(freed) || lives_on(it)).or(next);
             }
             if let Some(found) = next
                 && handovers

@@ -37,8 +37,7 @@ impl Work<'_> {
             if is_moved_in(session, classifier, own).await? {
                 continue;
             }
-            let contents = own.timeline.side(Contents::of);
-            let merged = merged(session, classifier, &contents, texts).await;
+            let merged = merged(session, classifier, own, texts).await;
             match merged {
                 Ok(merged) => inode.is_merged(merged),
                 Err(error) => {
@@ -113,9 +112,10 @@ fn is_of(contents: &Contents, text: &[u8]) -> bool {
 async fn merged<F: Fn(Revision) -> bool>(
     session: &Session,
     classifier: &Classifier<'_, F>,
-    timeline: &Timeline<Known<Contents>>,
+    file: &InodeRows,
     texts: &mut Texts,
 ) -> Result<Option<Merged>> {
+    let timeline = &file.timeline.side(Contents::of);
     let Some(mut changes) = classifier.stretches(timeline) else {
         return Ok(None);
     };
@@ -129,7 +129,9 @@ async fn merged<F: Fn(Revision) -> bool>(
     let Some(others) = classifier.between(timeline, changes.len()) else {
         return Ok(None);
     };
+    let last = file.known().next_back();
     let course = TextHistory {
+        name: last.map(|(it, _)| it.name.clone()).unwrap_or_default(),
         ours: changes,
         others,
         now,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::Result;
-use nexus_text::LineCodec;
+use nexus_text::{LineCodec, breaks_structure};
 
 use super::lines::{Ages, RevertedText};
 use super::values::Contents;
@@ -26,6 +26,8 @@ pub(super) type Stretch = [Option<Contents>; 2];
 
 /// The sequence of changes that produced a text.
 pub(super) struct TextHistory {
+    /// The file's name, which tells its format.
+    pub name: String,
     /// Our changes, oldest first.
     pub ours: Vec<Stretch>,
     /// The contents that foreign writes produced, each with the number of our changes that preceded
@@ -42,7 +44,7 @@ impl TextHistory {
         let ours = self.ours.iter().flatten().map(etag);
         let others = self.others.iter();
         let others = others.flat_map(|(after, it)| [after.to_be_bytes().to_vec().into(), etag(it)]);
-        [self.now.etag.clone()]
+        [self.name.clone().into(), self.now.etag.clone()]
             .into_iter()
             .chain(ours)
             .chain(others)
@@ -75,8 +77,9 @@ impl Default for Texts {
 }
 
 impl Texts {
-    /// Returns a text without our changes. Returns `None` if the content is not text or is too
-    /// expensive to compare, in which case it can only be undone as a whole.
+    /// Returns a text without our changes. Returns `None` if the content is not text, is too
+    /// expensive to compare, or would no longer be valid in its format. It can then only be undone
+    /// as a whole.
     pub(super) async fn without_ours(
         &mut self,
         session: &Session,
@@ -107,7 +110,7 @@ impl Texts {
         let Some(since) = self.ages(session, course, &now).await? else {
             return Ok(None);
         };
-        let mut remains = RevertedText::of(&now, since);
+        let (mut remains, mut first) = (RevertedText::of(&now, since), String::new());
         for (earlier, [before, after]) in course.ours.iter().enumerate().rev() {
             session.caller.check_may_continue()?;
             let before = self.text(session, before.as_ref()).await?;
@@ -120,15 +123,20 @@ impl Texts {
                 let ours = steps_to_compare(&after, &before, steps_max)?;
                 let theirs = steps_to_compare(&after, &remains.compared(earlier), steps_max)?;
                 remains.take_away(&before, &after, earlier);
-                Some((remains, ours + theirs))
+                Some((remains, before, ours + theirs))
             });
-            let Some((rest, steps)) = took.await? else {
+            let Some((rest, before, steps)) = took.await? else {
                 return Ok(None);
             };
-            remains = rest;
+            (remains, first) = (rest, before);
             self.steps = self.steps.saturating_sub(steps);
         }
-        Ok(Some(remains))
+        let name = course.name.clone();
+        compute(move || {
+            let text = remains.clone().into_text();
+            (!breaks_structure(&name, [&first, &now], &text)).then_some(remains)
+        })
+        .await
     }
 
     /// Returns, for each line of the text, the number of our changes that preceded it. With only
