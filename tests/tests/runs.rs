@@ -24,6 +24,7 @@ mod kills;
 mod limits;
 mod live;
 mod model;
+mod moves;
 mod network;
 mod on_node;
 mod other_names;

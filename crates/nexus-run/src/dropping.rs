@@ -51,6 +51,7 @@ impl Run {
         let selection = self.selection(paths)?;
         self.check_whole_worktrees(&selection)?;
         let mut dropped = self.entries_to_drop(&selection)?;
+        dropped.extend(self.origins_of(&dropped)?);
         self.add_parents(&mut dropped)?;
         Ok(dropped)
     }

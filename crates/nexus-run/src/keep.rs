@@ -13,10 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Context;
 use crate::file_state::{Body, is_directory};
+use crate::files::contents::access_list;
 use crate::files::real;
 use crate::git;
 use crate::journal::Record;
-use crate::paths::AnyPath;
+use crate::paths::{AnyPath, parent};
 use crate::run::{Keep, Run, Selection};
 use crate::stage::Change;
 
@@ -28,6 +29,7 @@ mod repositories;
 pub(crate) mod restoring;
 mod saving;
 mod steps;
+mod times;
 mod wishes;
 
 pub use picking::Picked;
@@ -127,6 +129,7 @@ impl Run {
             .selection(&options.paths)?
             .widened(file_groups::group_of);
         self.check_whole_worktrees(&selection)?;
+        self.check_whole_moves(&selection)?;
         // A command that was killed has not saved its agent's state.
         if !self.is_live && !options.dry_run {
             self.save_agent_state()?;
@@ -206,8 +209,11 @@ impl Run {
                     .into_iter()
                     .map(|it| format!("kept {it}")),
             );
+            outcome.notes.extend(self.lost_access_lists(&plan.steps));
+            let sources = self.written_sources(plan.steps.iter(), self.state.begun)?;
             self.mark("before keeping")?;
             self.take(plan.steps, |steps| Record::Keeping { steps })?;
+            times::renew(&sources);
             let paths = leaving.into_iter().map(AnyPath).collect();
             self.record_durably(Record::Kept {
                 paths,
@@ -263,8 +269,11 @@ impl Run {
         let plan = self.plan(pending, &policy)?;
         let outcome = self.outcome(&plan, on_conflict);
         if outcome.applied {
+            let replaced = plan.steps.iter().filter(|step| step.from.is_some());
+            let sources = self.written_sources(replaced, i64::MIN)?;
             self.mark("before undoing")?;
             self.take(plan.steps, |steps| Record::Undoing { steps })?;
+            times::renew(&sources);
             self.record_durably(Record::Undone)?;
         }
         Ok(outcome)
@@ -300,7 +309,7 @@ impl Run {
             .collect();
         for PendingChange { change, .. } in &mut pending {
             if unfinished.contains(&change.path)
-                && is_directory(change.to.as_ref())
+                && (is_directory(change.to.as_ref()) || is_directory(change.from.as_ref()))
                 && real::is_directory(&change.path)
             {
                 change.from =
@@ -342,6 +351,28 @@ impl Run {
             in_place: self.is_in_place(),
             ..Outcome::default()
         }
+    }
+
+    /// Names the removed directories that have an access control list of their own. A run stores none for a
+    /// directory, so neither a rename nor an undo brings it along.
+    fn lost_access_lists(&self, steps: &[Change]) -> Vec<String> {
+        let list = |path: &Path| access_list(&real::open(path).ok()?);
+        let is_own = |path: &&Path| list(path).is_some_and(|it| Some(it) != list(parent(path)));
+        let removed = steps
+            .iter()
+            .filter(|it| it.to.is_none() && is_directory(it.from.as_ref()));
+        let note = |path| {
+            format!(
+                "warning: the access control list of {} is gone; if the directory was renamed, or you \
+                 undo this, set it again with setfacl",
+                self.shown(path)
+            )
+        };
+        removed
+            .map(|it| it.path.as_path())
+            .filter(is_own)
+            .map(note)
+            .collect()
     }
 
     /// Preserves the real files that the steps replace or remove.

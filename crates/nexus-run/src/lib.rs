@@ -20,6 +20,7 @@
 //! | `summary`, `review`, `diff`, `warnings`, `log` | reports of the changes |
 //! | `keep` | writing changes to the real files, and undoing that |
 //! | `dropping`, `reviewer` | discarding some changes; reviewing a run file by file |
+//! | `moves` | keeping or dropping both ends of a move |
 //! | `git` | a consistent view of git repositories, and merging them |
 //! | `databases`, `sqlite` | the same for SQLite databases |
 //! | `agents` | which files are an agent's own state, and not its work |
@@ -42,6 +43,7 @@ mod journal;
 mod keep;
 mod log;
 mod mailbox;
+mod moves;
 mod network;
 mod node_program;
 mod paths;

@@ -187,6 +187,8 @@ impl Runs {
         // Whoever finds the folder waits for this lock, and so never opens a half-created run.
         let creating = File::open(runs).could_not(verb, runs)?;
         creating.lock().could_not(verb, runs)?;
+        // Stored contents would inherit this list, and pass it on to the files that are kept.
+        let _ = rustix::fs::fremovexattr(&creating, "system.posix_acl_default");
         self.check_free(name)?;
         DirBuilder::new()
             .mode(0o700)

@@ -300,13 +300,17 @@ impl Session {
                  override it with `--allow .`",
             );
         }
-        let limits_project =
-            |(path, access): (&Path, Access)| access != Access::Allow && path.starts_with(&project);
-        if self.passage.is_some() && rules.all().any(limits_project) {
+        let limits_project = |(path, access): &(&Path, Access)| {
+            *access != Access::Allow && path.starts_with(&project)
+        };
+        if self.passage.is_some()
+            && let Some((path, _)) = rules.all().find(limits_project)
+        {
             return Err(Error::unsupported(
-                "rules cannot be enforced in a node's directory, where only the key's \
-                 permissions apply; start from a folder that no rule restricts",
-            ));
+                "rules cannot be enforced in a node's directory, which takes the place of the \
+                 current folder; start from a folder in which no rule applies, such as an empty one",
+            )
+            .with("rule for", path.display()));
         }
         flags
             .into_iter()

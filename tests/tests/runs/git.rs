@@ -213,3 +213,14 @@ fn an_undo_names_a_branch_that_git_has_packed_since_the_keep() {
         git branch -qD work; nexus run undo r; clean"#,
     );
 }
+
+#[test]
+fn an_edit_of_an_untracked_file_stays_out_of_the_runs_branch() {
+    check(
+        r#"git update-index --skip-worktree c; echo password | tee local > c
+        agent r 'echo agent >> a; git commit -qam agent; echo debug | tee -a local >> c; echo n > new'
+        echo mine >> b; git commit -qam mine; nexus run keep r
+        same "$(changed nexus/r) / $(cat c local | xargs)" "A new / password debug password debug"
+        git merge -q --no-edit nexus/r; clean "?? local""#,
+    );
+}

@@ -181,3 +181,14 @@ fn a_key_that_the_run_and_the_user_both_add_is_a_conflict() {
         refused "c.yaml: the same or neighbouring lines, or related keys" nexus run keep r
         same "$(grep limit c.yaml)" "limit: 60""#);
 }
+
+#[test]
+fn a_build_made_meanwhile_is_older_than_a_kept_source_and_than_its_undo() {
+    // The clock of files lags, so `built` is dated by the system's.
+    Desk::with(&format!("{PROJECT}; echo /binary > .gitignore")).sh(
+        r#"build() { touch -d "$(date +@%s.%N)" built; }
+        nexus run exec r -- sh -c 'echo b >> dir/a; touch -d yesterday dir/a; echo 21 >> text; echo y >> binary'
+        build; nexus run keep r; same "$(find . -type f -newer built)" ./text
+        build; nexus run undo r; same "$(find . -type f -newer built | sort | xargs)" "./dir/a ./text""#,
+    );
+}

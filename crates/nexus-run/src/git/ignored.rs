@@ -56,7 +56,8 @@ impl<'a> Ignored<'a> {
         }
     }
 
-    fn outermost(&mut self, path: &Path, is_directory: bool) -> Option<PathBuf> {
+    /// Works like [`tree_of`](Self::tree_of), but does not ask git whether it tracks the path.
+    pub(crate) fn outermost(&mut self, path: &Path, is_directory: bool) -> Option<PathBuf> {
         if self.is_top(path, is_directory) {
             return None;
         }
@@ -139,14 +140,17 @@ impl Run {
                     .iter()
                     .chain(new.iter().filter(|it| it.0 == repository).map(|it| &it.1))
                 {
-                    let index = git
+                    let listed = git
                         .checkout(&checkout.git_dir)
-                        .map(|git| git.index())
-                        .transpose()?;
-                    let paths = index.into_iter().flatten().map(|(path, _)| path);
-                    tracked.extend(
-                        paths.map(|path| checkout.work_tree.join(OsStr::from_bytes(&path))),
-                    );
+                        .map(|git| git.bytes(&["ls-files", "-z", "-v"], b""))
+                        .transpose()?
+                        .unwrap_or_default();
+                    // The other tags mark `skip-worktree` and `assume-unchanged`, whose edits git passes over.
+                    let paths = listed
+                        .split(|byte| *byte == 0)
+                        .filter_map(|line| line.strip_prefix(b"H ").or(line.strip_prefix(b"M ")));
+                    tracked
+                        .extend(paths.map(|path| checkout.work_tree.join(OsStr::from_bytes(path))));
                 }
             }
         }

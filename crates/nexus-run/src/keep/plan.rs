@@ -308,7 +308,11 @@ fn decide(
             Decision::Take(Some(to.clone()))
         }
         (_, None, _) => Decision::Conflict(WENT),
-        (Some(from), Some(found), None) if contents.have_same_body(path, from, found)? => {
+        // The entry may live on under another name, with the mode that it had before it was made private.
+        (Some(from), Some(found), None)
+            if from.mode & !found.mode & 0o044 == 0
+                && contents.have_same_body(path, from, found)? =>
+        {
             Decision::Take(None)
         }
         (_, Some(_), None) => Decision::Conflict(CHANGED_AND_REMOVED),

@@ -15,7 +15,7 @@ use super::plan::{PendingChange, Plan, Policy};
 use super::references::Reference;
 use super::repositories::Pending;
 use super::wishes::Wishes;
-use super::{KeepOptions, OnConflict, Outcome, steps};
+use super::{KeepOptions, OnConflict, Outcome, steps, times};
 use crate::agents::Fate;
 use crate::dropping::Dropped;
 use crate::failure::Context;
@@ -27,7 +27,7 @@ use crate::journal::{Record, Restoration};
 use crate::paths::{AnyPath, quoted};
 use crate::run::{BEFORE_DROPPING, Run, Selection};
 use crate::stage::{Change, Entry, Set};
-use crate::{clock, git, sqlite};
+use crate::{git, sqlite};
 
 const YOURS: &str = "it may have your changes, from between the run's commands, after an interruption, or before a forced drop";
 const LACKS_OBJECTS: &str =
@@ -446,7 +446,7 @@ impl Run {
             if step.to.as_ref().is_some_and(FileState::is_file)
                 && git::directory_of(&step.path).is_none()
             {
-                replaced.push(step.path.clone());
+                replaced.push((0, step.path.clone()));
             }
         }
         let taken = self.take(plan.steps, |steps| {
@@ -462,11 +462,7 @@ impl Run {
             }
             return taken;
         }
-        // With its old time, a file would look older than what a build tool has made from the run's version.
-        let now = clock::time(clock::now());
-        for path in replaced {
-            let _ = real::open(&path).and_then(|file| file.set_modified(now));
-        }
+        times::renew(&replaced);
         self.record_durably(Record::Restored)
     }
 }

@@ -180,7 +180,8 @@ impl Writer<'_> {
                     fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
                 contents::copy(&contents.open(content)?, &mut file)?;
                 if step.from.as_ref().is_some_and(FileState::is_file) {
-                    // A replaced file keeps its access control lists and security labels.
+                    // A replaced file keeps its security labels, and its access control list or the lack of one.
+                    let _ = fs::fremovexattr(&file, contents::ACCESS_LIST);
                     let stays = |name: &[u8]| name != b"security.capability";
                     real::open(&step.path)
                         .iter()

@@ -16,6 +16,7 @@ use crate::git::ignored::Ignored;
 use crate::git::scratch::{Git, Scratch, as_text, output, succeeded};
 use crate::paths::parent;
 use crate::run::Run;
+use crate::stage::Entry;
 
 /// The path of a changed file in its working tree, and its state in the run unless it was removed.
 pub(super) type Work = (PathBuf, Option<FileState>);
@@ -52,7 +53,7 @@ pub(super) fn files(
                 .tree_of(database.unwrap_or(path), is_folder)?
                 .is_some()
             || is_nested(path)
-            || is_selective && !ignored.is_tracked(path)?
+            || (is_selective || edits_file(entry)) && !ignored.is_tracked(path)?
         {
             needed.extend(parent(path).ancestors());
             continue;
@@ -82,6 +83,11 @@ pub(super) fn files(
         }
     }
     Ok(work)
+}
+
+/// Returns whether a file was there before the run. If git does not track it, the user has chosen not to commit it.
+fn edits_file(entry: &Entry) -> bool {
+    entry.now.is_some() && entry.before.as_ref().is_some_and(FileState::is_file)
 }
 
 /// Commits `files` on top of `head`. Returns the new commit, or `head` if it already has them, and the

@@ -1,0 +1,76 @@
+//! Checks that a file which a run has moved or removed is neither lost nor opened to more users.
+
+use super::Desk;
+
+const PROJECT: &str = "mkdir src; seq 9 > src/code; echo mine > src/notes";
+const MOVE: &str =
+    "sh -c 'mkdir docs; mv src/notes docs/n; mv docs/n docs/notes; echo 10 >> src/code'";
+
+#[test]
+fn the_removal_of_a_moved_file_is_kept_only_with_its_new_path_or_by_name() {
+    for flag in ["", "--in-place"] {
+        Desk::with(PROJECT).sh(&format!(
+            r#"nexus run {flag} --name r -- {MOVE}
+            refused "moved src/notes to docs/notes" nexus run keep r src
+            nexus run keep r src docs/notes; nexus run drop r; same "$(ls src) $(cat docs/notes)" "code mine"
+            nexus run {flag} --name s -- mv docs/notes .; nexus run keep s docs/notes; nexus run drop s
+            same "$(find . -name notes)" """#
+        ));
+    }
+}
+
+#[test]
+fn dropping_the_new_path_of_a_moved_file_drops_the_move() {
+    for flag in ["", "--in-place"] {
+        Desk::with(PROJECT).sh(&format!(
+            r#"nexus run {flag} --name r -- {MOVE}
+            nexus run drop r --path docs; nexus run keep r
+            same "$(ls) $(cat src/notes) $(tail -n1 src/code)" "src mine 10""#
+        ));
+    }
+}
+
+#[test]
+fn a_move_does_not_open_what_was_made_private_meanwhile() {
+    Desk::with(PROJECT).sh(r#"nexus run --name r -- mv src lib
+        chmod 600 src/notes; refused "src/notes: it was changed outside" nexus run keep r
+        chmod 664 src/notes; nexus run keep r
+        chmod 700 lib; refused "lib: it was changed outside" nexus run undo r"#);
+}
+
+/// `acl PATH` lets one other user write to a private file, and `listed PATH` prints its list and its mode.
+const ACL: &str = r#"
+acl() { python3 -c 'import os, struct, sys
+entries = [(1, 6, -1), (2, 6, 1234), (4, 0, -1), (16, 6, -1), (32, 0, -1)]
+if os.path.isdir(sys.argv[1]): entries = [(tag, bits and 7, id) for tag, bits, id in entries]
+os.setxattr(sys.argv[1], "system.posix_acl_access", b"\2\0\0\0" + b"".join(struct.pack("<HHi", *it) for it in entries))' "$1"; }
+listed() { python3 -c 'import os, sys; print(os.getxattr(sys.argv[1], "system.posix_acl_access"), os.stat(sys.argv[1]).st_mode)' "$1"; }
+"#;
+
+#[test]
+fn a_file_keeps_its_access_control_list_and_a_directory_warns() {
+    Desk::with(PROJECT).sh(&format!(
+        r#"{ACL} acl src/notes; before=$(listed src/notes)
+        nexus run --name removed -- rm src/notes; nexus run keep removed; nexus run undo removed
+        same "$(listed src/notes)" "$before"
+        nexus run --in-place --name placed -- rm src/notes; nexus run drop placed
+        same "$(listed src/notes)" "$before"
+        acl src; nexus run --name moved -- mv src lib
+        has "$(nexus run keep moved)" "the access control list of src is gone"
+        same "$(listed lib/notes)" "$before"
+        nexus run --name edited -- sh -c 'echo more >> lib/notes'
+        python3 -c 'import os; os.removexattr("lib/notes", "system.posix_acl_access")'
+        nexus run keep edited; refused "No data available" listed lib/notes"#
+    ));
+}
+
+#[test]
+fn dropping_a_moved_directory_brings_all_of_it_back() {
+    for flag in ["", "--in-place"] {
+        Desk::with(PROJECT).sh(&format!(
+            r#"mkdir src/a src/b src/empty; touch -d 2020-01-01 src/a/init src/b/init; ln -s code src/link; before=$(tree src)
+            nexus run {flag} --name r -- sh -c 'mv src lib; touch new'
+            nexus run drop r --path lib; nexus run keep r; same "$(ls | xargs) $(tree src)" "new src $before""#
+        ));
+    }
+}
