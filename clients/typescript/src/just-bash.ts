@@ -104,6 +104,7 @@ export class NexusShell {
       result = { ...result, stderr: `${result.stderr}nexus: ${error.message}\n${outcome}\n`, exitCode: 1, error };
     }
     if (commits.length > 0 && this.#done.push(commits) > UNDO_MAX) this.#done.shift();
+    for (const warning of commits.flatMap((it) => it.warnings)) result.stderr += `nexus: warning: ${warning}\n`;
     const changed = new Set(commits.flatMap((it) => it.changes).map((it) => it.path));
     return { ...result, changed: [...changed].filter((it) => !/\/\.nexus-[0-9a-f]{32}(\/|$)/.test(it)).sort() };
   }

@@ -42,6 +42,14 @@ export default ({ nx, connect, directory, delegate, tree }) => {
     assert.deepEqual(await tree(root), { a: "file 0644 1\n" });
   });
 
+  test("a move out of a restricted directory warns of its new readers", async () => {
+    const root = await directory({ "hr/pay": "1\n" });
+    await nx.restrict({ path: `${root}/hr` });
+    const { stderr, exitCode } = await new NexusShell(nx, { root }).exec("mv hr/pay .");
+    assert.match(stderr, /^nexus: warning: \S+\/pay can now be read by everyone/);
+    assert.equal(exitCode, 0);
+  });
+
   test("what another writer does during a script is never lost", async () => {
     for (const [script, path, kind] of [
       ["sed -i s/old/new/ d/a", "d/a", "conflict"],

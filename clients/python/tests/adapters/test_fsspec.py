@@ -153,6 +153,23 @@ def test_moves_keep_history_and_links_are_not_walked(fs, nx, root):
     assert fs.find(root) == [f"{root}/c/a/x", f"{root}/c/b/x"]
 
 
+@pytest.mark.parametrize(
+    "publish",
+    [
+        lambda fs, old, new: fs.mv(str(old), str(new)),
+        lambda fs, old, new: fs.cp(str(old), str(new)),
+        lambda fs, old, new: old.rename(new),
+        lambda fs, old, new: old.copy(new),
+        lambda fs, old, new: new.hardlink_to(old),
+    ],
+)
+def test_a_file_that_leaves_a_restricted_directory_causes_a_warning(fs, nx, root, publish):
+    fs.pipe(f"{root}/hr/pay", b"1")
+    nx.restrict(root / "hr")
+    with pytest.warns(UserWarning, match="pay can now be read by everyone"):
+        publish(fs, root / "hr/pay", root / "pay")
+
+
 def test_instances_keep_their_own_keys_and_a_wrong_key_is_not_a_missing_file(fs, nx, node, root, monkeypatch):
     assert pickle.loads(pickle.dumps(fsspec.filesystem("nexus", client=nx))).exists(root)
     monkeypatch.setenv("NEXUS_API_KEY", "sk-wrong")

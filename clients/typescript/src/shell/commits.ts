@@ -11,6 +11,8 @@ const STEPS_MAX = 10_000;
 export interface Commit {
   /** The changed paths. Each revision is that of the path's own zone. */
   changes: { path: string; revision: number }[];
+  /** The node's warnings, such as that more people can now read a moved file. */
+  warnings: string[];
 }
 
 /** Adds each commit to `commits` once it is made, and returns the etags of the written files. */
@@ -28,10 +30,11 @@ export async function commit(nx: Nexus, plan: Plan, commits: Commit[]): Promise<
       // The result of a rename has the revision of its destination.
       return { path: "to" in step ? step.to : step.path, revision };
     });
-    commits.push({ changes });
+    commits.push({ changes, warnings: results.flatMap((it) => it.warnings ?? []) });
   }
   for (const { path, send } of extras) {
-    commits.push({ changes: [{ path, revision: (await send(nx)).revision }] });
+    const { revision, warnings = [] } = await send(nx);
+    commits.push({ changes: [{ path, revision }], warnings });
   }
   return etags;
 }

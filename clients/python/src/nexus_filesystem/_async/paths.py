@@ -14,6 +14,7 @@ from .._async_files import AsyncOpenable
 from .._codec import to_text
 from .._pure_path import PathArg, PureNexusPath
 from .._sessions import note_change
+from .._warnings import warn_of
 from ..errors import (
     AlreadyExistsError,
     InvalidArgumentError,
@@ -105,7 +106,7 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
             pending += [path / name for name in reversed(directories)]
 
     async def mkdir(self, mode: int = 0o755, parents: bool = False, exist_ok: bool = False) -> None:
-        await self.client.mkdir(self, mode=f"{mode:04o}", parents=parents, exist_ok=exist_ok)
+        warn_of(await self.client.mkdir(self, mode=f"{mode:04o}", parents=parents, exist_ok=exist_ok))
 
     async def touch(self, mode: int = 0o644, exist_ok: bool = True) -> None:
         try:
@@ -134,7 +135,7 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
         await self.client.remove(self)
 
     async def rename(self, target: PathArg) -> Self:
-        await self.client.rename(self, moved := self._other(target))
+        warn_of(await self.client.rename(self, moved := self._other(target)))
         return moved
 
     async def replace(self, target: PathArg) -> Self:
@@ -142,14 +143,14 @@ class AsyncNexusPath(PureNexusPath, AsyncOpenable):
 
     async def copy(self, target: PathArg) -> Self:
         """Copies the file or directory tree on the node, without transferring its contents."""
-        await self.client.copy(self, copied := self._other(target))
+        warn_of(await self.client.copy(self, copied := self._other(target)))
         return copied
 
     async def symlink_to(self, target: PathArg) -> None:
         await self.client.symlink(path=self, target=str(target))
 
     async def hardlink_to(self, target: PathArg) -> None:
-        await self.client.hard_link(existing=self._other(target), path=self)
+        warn_of(await self.client.hard_link(existing=self._other(target), path=self))
 
     async def readlink(self) -> PurePosixPath:
         stat = await self.lstat()

@@ -15,6 +15,7 @@ from .._sync_files import Openable
 from .._codec import to_text
 from .._pure_path import PathArg, PureNexusPath
 from .._sessions import note_change
+from .._warnings import warn_of
 from ..errors import (
     AlreadyExistsError,
     InvalidArgumentError,
@@ -106,7 +107,7 @@ class NexusPath(PureNexusPath, Openable):
             pending += [path / name for name in reversed(directories)]
 
     def mkdir(self, mode: int = 0o755, parents: bool = False, exist_ok: bool = False) -> None:
-        self.client.mkdir(self, mode=f"{mode:04o}", parents=parents, exist_ok=exist_ok)
+        warn_of(self.client.mkdir(self, mode=f"{mode:04o}", parents=parents, exist_ok=exist_ok))
 
     def touch(self, mode: int = 0o644, exist_ok: bool = True) -> None:
         try:
@@ -135,7 +136,7 @@ class NexusPath(PureNexusPath, Openable):
         self.client.remove(self)
 
     def rename(self, target: PathArg) -> Self:
-        self.client.rename(self, moved := self._other(target))
+        warn_of(self.client.rename(self, moved := self._other(target)))
         return moved
 
     def replace(self, target: PathArg) -> Self:
@@ -143,14 +144,14 @@ class NexusPath(PureNexusPath, Openable):
 
     def copy(self, target: PathArg) -> Self:
         """Copies the file or directory tree on the node, without transferring its contents."""
-        self.client.copy(self, copied := self._other(target))
+        warn_of(self.client.copy(self, copied := self._other(target)))
         return copied
 
     def symlink_to(self, target: PathArg) -> None:
         self.client.symlink(path=self, target=str(target))
 
     def hardlink_to(self, target: PathArg) -> None:
-        self.client.hard_link(existing=self._other(target), path=self)
+        warn_of(self.client.hard_link(existing=self._other(target), path=self))
 
     def readlink(self) -> PurePosixPath:
         stat = self.lstat()

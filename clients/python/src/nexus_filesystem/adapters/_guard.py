@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from .. import Nexus
+from .._warnings import warn_of
 from ..errors import (
     AlreadyExistsError,
     ConflictError,
@@ -110,7 +111,7 @@ class Guard:
         self._seen.take(path)
 
     def rename(self, old: str, new: str) -> None:
-        self._client.rename(old, new, replace="refuse", parents=True)
+        warn_of(self._client.rename(old, new, replace="refuse", parents=True))
         for path, seen in self._seen.take(old).items():
             self._seen.put(new + path.removeprefix(old), seen)
 

@@ -27,6 +27,7 @@ from .. import AsyncNexus, Nexus, NexusPath, Point, errors
 from .._blocking import blocking
 from .._codec import to_text
 from .._sessions import Origin
+from .._warnings import warn_of
 from ..models import RenameStepParam, Sharing, Stat
 from ._common import entries, rebased, unless_missing
 from ._fsspec_files import AtomicTransaction, DeferredFile, Opened, VersionFile
@@ -277,8 +278,7 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         source, at = self._locate(path1)
         kind = self.client.stat(source, at=at, no_follow=True).kind
         if kind == "file" and at is None and not self._intrans:
-            for warning in self.client.copy(source, self._writable(path2), replace="allow", parents=True).warnings:
-                warnings.warn(warning, stacklevel=2)
+            warn_of(self.client.copy(source, self._writable(path2), replace="allow", parents=True))
         elif kind == "directory" or self.isdir(path1):
             self.makedirs(path2, exist_ok=True)
         elif not self._skips(path1):
@@ -312,10 +312,10 @@ class NexusFileSystem(AbstractFileSystem, metaclass=_Instances):
         if len({step["to"] for step in steps}) < len(steps):
             raise errors.InvalidArgumentError("several files would get the same name; give a list of destinations")
         if steps:
-            self.client.batch(steps)
+            warn_of(*self.client.batch(steps).changes)
 
     def mkdir(self, path: str, create_parents: bool = True, exist_ok: bool = False) -> None:
-        self.client.mkdir(self._writable(path), parents=create_parents, exist_ok=exist_ok)
+        warn_of(self.client.mkdir(self._writable(path), parents=create_parents, exist_ok=exist_ok))
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
         self.mkdir(path, exist_ok=exist_ok)
