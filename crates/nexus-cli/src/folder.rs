@@ -35,6 +35,7 @@ mod trash;
 mod tree;
 
 use disk::Disk;
+pub(crate) use names::STATE_FOLDER;
 use plan::{Action, Plan, Step};
 pub(crate) use report::Report;
 use state::State;

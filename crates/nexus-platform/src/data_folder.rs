@@ -4,6 +4,7 @@
 //! nexus-data/
 //!   LOCK         locked while a node runs; contains that node's process id
 //!   FORMAT       the version of the folder's layout
+//!   .gitignore   keeps the folder from `git add` and `git clean`
 //!   ...          the drivers' files
 //! ```
 
@@ -35,6 +36,7 @@ const FORMAT_LEAD: &str = "nexus data folder, format ";
 /// The maximum number of bytes that are read from the FORMAT and LOCK files.
 const TEXT_BYTES_MAX: u64 = 1024;
 const LOCK_FILE: &str = "LOCK";
+const IGNORE_FILE: &str = ".gitignore";
 /// Permission bits that a data folder must not have.
 const WRITABLE_BY_OTHERS: u32 = 0o022;
 const WRITABLE_BY_ALL: u32 = 0o002;
@@ -107,6 +109,9 @@ impl DataFolder {
                 restoring::set_unfinished(path, mark_if_new)?;
             }
             write_format(path, FORMAT)?;
+            if !path.join(IGNORE_FILE).exists() {
+                write_durably(path, IGNORE_FILE, b"*\n").map_err(|error| unusable(path, error))?;
+            }
         }
         Ok(Self {
             path: path.to_owned(),
@@ -216,8 +221,10 @@ fn is_private(mode: u32, group: u32, node: (u32, u32)) -> bool {
 
 /// Rejects a folder that has no FORMAT file but contains unrelated files.
 fn check_stranger(path: &Path) -> Result<()> {
-    const EXPECTED: [&str; 5] = [
+    const EXPECTED: [&str; 6] = [
         LOCK_FILE,
+        // `rm -r FOLDER/*` leaves this file.
+        IGNORE_FILE,
         FORMAT_DRAFT,
         restoring::UNFINISHED,
         restoring::UNFINISHED_DRAFT,

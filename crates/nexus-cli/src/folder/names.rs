@@ -5,7 +5,7 @@ use unicode_normalization::UnicodeNormalization;
 use super::tree::Reason;
 
 /// The folder that holds the state and the trash.
-pub(super) const STATE_FOLDER: &str = ".nexus-folder";
+pub(crate) const STATE_FOLDER: &str = ".nexus-folder";
 /// How the name of an unfinished download begins.
 pub(super) const PART: &str = ".nexus-folder-part-";
 /// The files with patterns of what to ignore. The later one overrides the earlier.

@@ -12,6 +12,7 @@ use nexus_client::{Error, Result};
 use nexus_text::short_list;
 
 use super::disk::cannot_read;
+use crate::folder::STATE_FOLDER;
 use crate::format::printable;
 use crate::report::warn;
 
@@ -66,7 +67,8 @@ pub(super) struct Filter {
     matched: Option<PathBuf>,
     /// The outermost ignored entries that are copied.
     ignored: Vec<PathBuf>,
-    data_folders: Vec<PathBuf>,
+    /// The folders of Nexus itself that are left out, each with the reason.
+    own_folders: Vec<(PathBuf, &'static str)>,
 }
 
 impl Filter {
@@ -104,7 +106,7 @@ impl Filter {
             tracked: OnceCell::new(),
             matched: None,
             ignored: Vec::new(),
-            data_folders: Vec::new(),
+            own_folders: Vec::new(),
         })
     }
 
@@ -115,8 +117,8 @@ impl Filter {
         {
             return false;
         }
-        if is_directory && is_data_folder(&path) {
-            self.data_folders.push(path);
+        if is_directory && let Some(reason) = reason_to_leave_out(&path) {
+            self.own_folders.push((path, reason));
             return false;
         }
         if is_ignored
@@ -156,9 +158,10 @@ impl Filter {
 
     pub(super) fn report(mut self) {
         let shown = |path: &PathBuf| printable(&path.to_string_lossy());
-        for folder in self.data_folders.iter().map(shown) {
+        for (folder, reason) in &self.own_folders {
+            let folder = shown(folder);
             warn(&format!(
-                "left out {folder}: it is a node's data folder, with everybody's files; to copy it, make it the only source"
+                "left out {folder}: {reason}; to copy it, make it the only source"
             ));
         }
         // The files that are likeliest to hold secrets come first.
@@ -210,6 +213,14 @@ fn tracked_in(top: &Path) -> HashSet<PathBuf> {
         .flat_map(|file| file.ancestors())
         .map(|path| top.join(path))
         .collect()
+}
+
+/// Says why a folder is not uploaded, if Nexus keeps files in it without their roles.
+fn reason_to_leave_out(folder: &Path) -> Option<&'static str> {
+    if folder.ends_with(STATE_FOLDER) {
+        return Some("it is a synchronised folder's state, with old versions of its files");
+    }
+    is_data_folder(folder).then_some("it is a node's data folder, with everybody's files")
 }
 
 pub(crate) fn is_data_folder(folder: &Path) -> bool {
