@@ -137,8 +137,8 @@ impl<'f> Tiers<'f> {
             if self.files.exists(&package.path, At::Latest).await? {
                 if !replace {
                     return Err(Error::already_exists(
-                        "a skill with this name already exists; replace it, or give the new \
-                         skill another name",
+                        "a skill with this name already exists; replace it (--replace), or give \
+                         the new skill another name",
                     )
                     .with("path", &package.path));
                 }

@@ -43,8 +43,8 @@ impl AttachedStores {
             Err(error) if matches!(error.kind(), Kind::Conflict | Kind::NotFound) => {
                 self.invalidate_for(object);
                 Error::not_found(
-                    "the file was changed externally in its attached store; list its \
-                     directory again to see the current state",
+                    "the file was changed externally in its attached store, and the zone has no \
+                     copy of this version; list its directory again, and read the current one",
                 )
                 .because(error)
             }
