@@ -31,9 +31,10 @@ fn dropping_the_new_path_of_a_moved_file_drops_the_move() {
 }
 
 #[test]
-fn a_move_does_not_open_what_was_made_private_meanwhile() {
+fn a_move_does_not_revert_a_mode_that_was_changed_meanwhile() {
     Desk::with(PROJECT).sh(r#"nexus run --name r -- mv src lib
         chmod 600 src/notes; refused "src/notes: it was changed outside" nexus run keep r
+        chmod 755 src/notes; refused "src/notes: it was changed outside" nexus run keep r
         chmod 664 src/notes; nexus run keep r
         chmod 700 lib; refused "lib: it was changed outside" nexus run undo r"#);
 }

@@ -308,10 +308,8 @@ fn decide(
             Decision::Take(Some(to.clone()))
         }
         (_, None, _) => Decision::Conflict(WENT),
-        // The entry may live on under another name, with the mode that it had before it was made private.
         (Some(from), Some(found), None)
-            if from.mode & !found.mode & 0o044 == 0
-                && contents.have_same_body(path, from, found)? =>
+            if !has_other_mode(from, found) && contents.have_same_body(path, from, found)? =>
         {
             Decision::Take(None)
         }
@@ -322,6 +320,13 @@ fn decide(
         (None, Some(_), Some(_)) => Decision::Conflict(CAME),
         (Some(from), Some(found), Some(to)) => merge(contents, path, [from, found, to], policy)?,
     })
+}
+
+/// Returns whether an entry has been made private or, if `from` is a real file, executable or the reverse. The entry
+/// may live on under another name, which would have the old mode. Some filesystems make every file executable.
+fn has_other_mode(from: &FileState, found: &FileState) -> bool {
+    from.mode & !found.mode & 0o044 != 0
+        || from.stamp().is_some() && from.git_mode() != found.git_mode()
 }
 
 /// Performs a three-way merge. The content, mode and owners each come from the side that changed
