@@ -91,9 +91,17 @@ impl View<'_> {
         Ok(Some(end).filter(|_| ended.since == since.0))
     }
 
-    /// Returns the entry that has a name, or else the last one that had it, as far as history knows.
-    pub(crate) async fn last_entry(&self, parent: u64, name: &str) -> Result<Option<DentryRecord>> {
-        if let Some((dentry, _)) = self.stored_dentry(parent, name).await? {
+    /// Returns the entry that has a name, unless that is the inode `except`, or else the last one that
+    /// lost the name, as far as history knows.
+    pub(crate) async fn last_entry(
+        &self,
+        parent: u64,
+        name: &str,
+        except: Option<u64>,
+    ) -> Result<Option<DentryRecord>> {
+        if let Some((dentry, _)) = self.stored_dentry(parent, name).await?
+            && Some(dentry.ino) != except
+        {
             return Ok(Some(dentry));
         }
         let mut last = self

@@ -353,6 +353,7 @@ fn the_former_path_of_a_restricted_directory_is_opened_only_on_purpose() {
         ("mv /p/hr /p/people", false),
         ("rm -r /p/hr", false),
         ("mv /p /q", false),
+        ("rm -r /p; mkdir /p", false),
         ("mv /p/hr /p/people", true),
     ] {
         let home = Home::new();
@@ -363,7 +364,7 @@ fn the_former_path_of_a_restricted_directory_is_opened_only_on_purpose() {
         if is_split {
             ok(&admin, "zones split /p");
         }
-        ok(&admin, away);
+        away.split("; ").for_each(|line| _ = ok(&admin, line));
         for line in ["write -p /p/hr/pay higher", "mkdir -p /p/hr/2027"] {
             refused(&admin, line, "take the path of a restricted one");
         }
@@ -400,4 +401,28 @@ fn a_former_restriction_concerns_only_those_who_could_read_the_directory() {
         assert_eq!(warnings(&bob, "write -p /memories/users/bob/a x"), "");
         ok(&admin, "rm -r /memories");
     }
+}
+
+#[test]
+fn a_merge_or_a_store_that_takes_the_path_of_a_restricted_directory_warns() {
+    let (home, store) = (Home::new(), tempfile::TempDir::new().unwrap());
+    let store = format!("file:{}", store.path().display());
+    let node = home.start_with(&[("NEXUS_MOUNTABLE", &store)]);
+    let (admin, attach) = (node.cli(), format!("stores attach {store} /store"));
+    for line in [
+        "mkdir -p /p/hr",
+        "restrict /p/hr",
+        "rm /p/hr",
+        "fork /p /f",
+        "write -p /f/hr/2027/pay high",
+        &attach,
+        "restrict /store",
+        "stores remove /store",
+    ] {
+        ok(&admin, line);
+    }
+    let said = said(&admin, "merge /f");
+    assert!(said.contains("makes /p/hr readable"), "{said}");
+    assert_eq!(said.matches("readable").count(), 1, "{said}");
+    assert!(ok(&admin, &attach).contains("/store was restricted, but"));
 }

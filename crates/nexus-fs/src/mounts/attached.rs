@@ -167,7 +167,7 @@ impl Session {
             exist_ok: true,
             ..MkdirOptions::default()
         };
-        self.mkdir(path, options).await?;
+        let mut caveats = self.mkdir(path, options).await?.warnings;
         let view = self.view(At::Latest).await?;
         let found = self
             .resolve_permitted(&view, Action::Write, path, false)
@@ -189,7 +189,7 @@ impl Session {
             )
             .with("path", path));
         }
-        let caveats = store.caveats().iter().map(ToString::to_string).collect();
+        caveats.extend(store.caveats().iter().map(ToString::to_string));
         stores.mount(found.ino, new, store).await?;
         stores.follow();
         Ok(StoreMount {

@@ -1,6 +1,6 @@
 //! Finds the entries that a merge makes readable by more people, because the fork has moved, linked or copied
-//! them out of a restricted directory, or has a restriction that the target lacks or has moved away from. A copy is
-//! known by its lineage.
+//! them out of a restricted directory, or has a restriction that the target lacks or has moved away from, or creates
+//! a directory at the former path of a restricted one. A copy is known by its lineage.
 
 use std::collections::HashMap;
 
@@ -35,6 +35,7 @@ pub(super) async fn of(plan: &Plan, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<Ve
     for placement in &plan.placements {
         if let Placement::Make { ino, at, .. } = placement {
             made.insert(*ino, at);
+            found.extend(Box::pin(tx.reopened_by(&at.path())).await?);
         }
     }
     for placement in &plan.placements {
@@ -85,6 +86,7 @@ pub(super) async fn of(plan: &Plan, tx: &Tx<'_>, sides: &Sides<'_>) -> Result<Ve
         found.extend(of_moved_origin(sides).await?);
     }
     found.sort_by(|a: &NewReaders, b| a.path.cmp(&b.path));
+    found.dedup_by(|a, b| a.path == b.path && a.readers == b.readers);
     Ok(found)
 }
 
