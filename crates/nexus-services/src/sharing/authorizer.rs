@@ -391,7 +391,8 @@ impl Authorizer for SharingAuthorizer {
 
     fn may_restrict(&self) -> bool {
         let has_roles = |it: Arc<Shares>| Ok(!it.relation_store.index()?.engine().is_empty());
-        self.shares().and_then(has_roles).unwrap_or(false)
+        // Before `Shares` exists, a zone only finishes changes that were checked when they began.
+        self.shares.get().is_some() && self.shares().and_then(has_roles).unwrap_or(true)
     }
 
     fn restricts(&self, inodes: &[u64]) -> Result<bool> {
