@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::files::access_lists::AccessLists;
 use crate::{clock, paths};
 
 /// The number of a file in the run's content store.
@@ -24,6 +25,10 @@ pub(crate) struct FileState {
     /// The access time that a command set, for anything but a file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accessed: Option<i64>,
+    /// `None` for an entry that the run has created, which inherits the default list of its directory. For a file
+    /// these are empty, because its list is on its content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) access_lists: Option<Box<AccessLists>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -91,8 +96,21 @@ impl FileState {
         }
     }
 
+    /// Returns the same entry with another body.
+    pub(crate) fn holding(&self, body: Body) -> Self {
+        Self {
+            body,
+            ..self.clone()
+        }
+    }
+
+    /// Returns a new entry with the mode, owners and times of this one.
     pub(crate) fn with(&self, body: Body) -> Self {
-        Self { body, ..*self }
+        Self {
+            body,
+            access_lists: None,
+            ..*self
+        }
     }
 
     pub(crate) fn is_directory(&self) -> bool {

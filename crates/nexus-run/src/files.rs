@@ -11,6 +11,7 @@ use crate::file_state::{Body, Content, FileState, Stamp};
 use crate::git;
 use crate::stage::{Change, Entry};
 
+pub(crate) mod access_lists;
 pub(crate) mod contents;
 pub(crate) mod real;
 
@@ -69,7 +70,10 @@ impl Contents {
         let (Some(a), Some(b)) = (a, b) else {
             return Ok(a.is_none() && b.is_none());
         };
-        Ok((a.mode, a.uid, a.gid) == (b.mode, b.uid, b.gid) && self.have_same_body(path, a, b)?)
+        let lists = a.access_lists.as_ref().zip(b.access_lists.as_ref());
+        Ok((a.mode, a.uid, a.gid) == (b.mode, b.uid, b.gid)
+            && lists.is_none_or(|(a, b)| a == b)
+            && self.have_same_body(path, a, b)?)
     }
 
     pub(crate) fn have_same_body(

@@ -13,11 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Context;
 use crate::file_state::{Body, is_directory};
-use crate::files::contents::access_list;
 use crate::files::real;
 use crate::git;
 use crate::journal::Record;
-use crate::paths::{AnyPath, parent};
+use crate::paths::AnyPath;
 use crate::run::{Keep, Run, Selection};
 use crate::stage::Change;
 
@@ -209,7 +208,6 @@ impl Run {
                     .into_iter()
                     .map(|it| format!("kept {it}")),
             );
-            outcome.notes.extend(self.lost_access_lists(&plan.steps));
             let sources = self.written_sources(plan.steps.iter(), self.state.begun)?;
             self.mark("before keeping")?;
             self.take(plan.steps, |steps| Record::Keeping { steps })?;
@@ -351,28 +349,6 @@ impl Run {
             in_place: self.is_in_place(),
             ..Outcome::default()
         }
-    }
-
-    /// Names the removed directories that have an access control list of their own. A run stores none for a
-    /// directory, so neither a rename nor an undo brings it along.
-    fn lost_access_lists(&self, steps: &[Change]) -> Vec<String> {
-        let list = |path: &Path| access_list(&real::open(path).ok()?);
-        let is_own = |path: &&Path| list(path).is_some_and(|it| Some(it) != list(parent(path)));
-        let removed = steps
-            .iter()
-            .filter(|it| it.to.is_none() && is_directory(it.from.as_ref()));
-        let note = |path| {
-            format!(
-                "warning: the access control list of {} is gone; if the directory was renamed, or you \
-                 undo this, set it again with setfacl",
-                self.shown(path)
-            )
-        };
-        removed
-            .map(|it| it.path.as_path())
-            .filter(is_own)
-            .map(note)
-            .collect()
     }
 
     /// Preserves the real files that the steps replace or remove.

@@ -16,7 +16,7 @@ pub(crate) mod agents;
 mod aliases;
 pub(crate) mod hosts;
 mod links;
-mod mounts;
+pub(crate) mod mounts;
 mod patterns;
 pub(crate) mod settings;
 mod sources;

@@ -10,6 +10,7 @@ use nexus_kernel::{Error, Kind, Result};
 use serde::Serialize;
 
 use crate::failure::Context;
+use crate::files::access_lists;
 use crate::journal::{self, FORMAT, Fork, Journal, Record, STAGED_FORMAT};
 use crate::paths::{Places, readable};
 use crate::requests::{Reply, Request};
@@ -188,7 +189,7 @@ impl Runs {
         let creating = File::open(runs).could_not(verb, runs)?;
         creating.lock().could_not(verb, runs)?;
         // Stored contents would inherit this list, and pass it on to the files that are kept.
-        let _ = rustix::fs::fremovexattr(&creating, "system.posix_acl_default");
+        let _ = rustix::fs::fremovexattr(&creating, access_lists::DEFAULT);
         self.check_free(name)?;
         DirBuilder::new()
             .mode(0o700)

@@ -76,6 +76,29 @@ fn a_desktops_trash_gets_no_restricted_file() {
     mounted.unmount();
 }
 
+#[test]
+fn a_local_run_does_not_open_a_restricted_directory_by_renaming_it() {
+    let home = Home::new();
+    let node = with_restricted_files(&home);
+    let (mounted, runs) = (Remote::mount(node.cli()), tempfile::tempdir().unwrap());
+    let script = format!(
+        r#"export HOME={0} XDG_DATA_HOME={0}/data XDG_CONFIG_HOME={0}/config; nexus={1}; unset NEXUS_RUN
+        refused() {{ if "$@" 2>&1; then exit 1; fi; }}
+        refused $nexus run --in-place -- mv hr staff
+        refused $nexus run --name staged -- mv hr staff
+        $nexus run exec staged -- sh -c 'mv hr/a hr/e; mkdir made; mv made new'; $nexus run keep staged"#,
+        runs.path().display(),
+        binary("nexus").display()
+    );
+    let said = sh(mounted.root(), &script);
+    assert!(said.contains("hr was not renamed"), "{said}");
+    assert!(said.contains("a run in place cannot work in a mount"));
+    let bob = node.cli_with(&key(&node, "bob"));
+    assert_eq!(ok(&bob, "ls /"), "new/\nopen/");
+    assert_eq!(ok(&node.cli(), "cat /hr/e"), "salaries");
+    mounted.unmount();
+}
+
 /// Commits `hr`, and makes git remove and recreate it many times. The repository is on the disk.
 const SWITCH: &str = r#"git init -q -b main; git config user.name a; git config user.email a@b
     git commit -qm empty --allow-empty; git branch empty; git add hr; git commit -qm hr
@@ -124,18 +147,5 @@ fn a_mount_neither_removes_nor_replaces_a_directory_that_keeps_somebody_out() {
     let advises = |line: &str| line.contains("use `nexus rm`").then_some(());
     mounted.process().wait_for_line("advice", WAIT_MAX, advises);
     ok(&node.cli(), "rm /people");
-    mounted.unmount();
-}
-
-#[test]
-fn a_local_run_in_a_mount_warns_that_it_knows_no_roles() {
-    let home = Home::new();
-    let node = with_restricted_files(&home);
-    let mounted = Remote::mount(node.cli());
-    let (nexus, user) = (binary("nexus"), node.cli());
-    let (nexus, user) = (nexus.display(), user.folder().display());
-    let script = format!("HOME='{user}' '{nexus}' run --in-place -- true 2>&1");
-    let said = sh(&mounted.path("open"), &script);
-    assert!(said.contains("use `nexus run --on`"), "{said}");
     mounted.unmount();
 }

@@ -37,9 +37,9 @@ fn a_run_includes_the_subzones_of_its_directory() {
     let node = home.start();
     Desk::with("true").sh(&format!(
         r#"export NEXUS_URL={} NEXUS_API_KEY={}
-        nexus write -p /co/sub/f one; nexus zones split /co/sub
+        nexus write -p /co/sub/f one; nexus mkdir /co/sub/d; nexus zones split /co/sub
         export NEXUS_API_KEY=$(nexus keys create ann --rights read-write 2>/dev/null)
-        has "$(nexus run --on nx:/co --name r -- sh -c 'echo two > sub/f' 2>&1)" "M sub/f"
+        has "$(nexus run --on nx:/co --name r -- sh -c 'mv sub/d sub/e && echo two > sub/f' 2>&1)" "M sub/f"
         has "$(nexus run diff r)" "+two"
         same "$(nexus cat /co/sub/f)" one
         nexus run keep r; nexus run drop r

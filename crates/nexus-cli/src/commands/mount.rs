@@ -25,8 +25,6 @@ mod unmount;
 
 #[cfg(target_os = "linux")]
 pub(super) use crate::os::signals;
-#[cfg(target_os = "linux")]
-pub(super) use unmount::mount_points;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\

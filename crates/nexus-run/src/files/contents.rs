@@ -7,10 +7,10 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
-use rustix::buffer::spare_capacity;
 use rustix::fs::{SeekFrom, XattrFlags, fgetxattr, flistxattr, fsetxattr, seek};
 use rustix::io::Errno;
 
+use super::access_lists::{self, ACCESS};
 use crate::file_state::{self, Content};
 
 /// The largest number of files that are flushed individually. For more files, `syncfs` is faster,
@@ -19,7 +19,6 @@ pub(crate) const SINGLE_FLUSHES_MAX: usize = 64;
 
 /// The bytes that each file counts against a limit in addition to its size.
 const FILE_BYTES: i64 = 4096;
-pub(crate) const ACCESS_LIST: &str = "system.posix_acl_access";
 
 pub(crate) struct Contents {
     folder: PathBuf,
@@ -234,10 +233,10 @@ pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
     }
     copy_extended_attributes(from, to, |name| name.starts_with(b"user."));
     // Without the list, the mode would give the file's group what the list gives to anybody.
-    if let Some(list) = access_list(from) {
+    if let Some(list) = access_lists::of_file(from) {
         let own = to.metadata()?.permissions();
         // Like the other attributes, it is skipped on a filesystem that has none.
-        let _ = fsetxattr(&*to, ACCESS_LIST, &list, XattrFlags::empty());
+        let _ = fsetxattr(&*to, ACCESS, &list, XattrFlags::empty());
         to.set_permissions(own)?;
     }
     to.set_times(
@@ -245,15 +244,6 @@ pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
             .set_modified(found.modified()?)
             .set_accessed(found.accessed()?),
     )
-}
-
-/// Returns the POSIX access control list of a file or directory, if it has one.
-pub(crate) fn access_list(file: &File) -> Option<Vec<u8>> {
-    // Most files have none, which an empty buffer shows.
-    fgetxattr(file, ACCESS_LIST, &mut [0_u8; 0]).ok()?;
-    let mut list = Vec::with_capacity(64 << 10);
-    fgetxattr(file, ACCESS_LIST, spare_capacity(&mut list)).ok()?;
-    Some(list)
 }
 
 fn copy_around_holes(from: &File, to: &mut File) -> io::Result<()> {

@@ -13,6 +13,7 @@ use std::path::Path;
 use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, ResolveFlags, openat, openat2, readlinkat};
 use rustix::io::Errno;
 
+use super::access_lists::AccessLists;
 use crate::file_state::{Body, FileState, Stamp, modified};
 
 /// The `statfs(2)` magic numbers of filesystems that can change without this kernel noticing: NFS,
@@ -118,6 +119,10 @@ pub(crate) fn state_of(path: &Path, found: &Metadata) -> io::Result<FileState> {
         gid: found.gid(),
         modified: modified(found),
         accessed: None,
+        access_lists: Some(match found.is_dir() {
+            true => AccessLists::of(path),
+            false => Box::default(),
+        }),
     })
 }
 

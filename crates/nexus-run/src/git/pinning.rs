@@ -258,6 +258,7 @@ impl Run {
             gid: rustix::process::getegid().as_raw(),
             modified: time,
             accessed: None,
+            access_lists: None,
         };
         for (path, (mode, _)) in blobs {
             if *mode == 0 {

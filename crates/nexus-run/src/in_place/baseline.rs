@@ -21,6 +21,7 @@ use super::manifest::{Item, Manifest, Saved, Stat};
 use super::scan::{Found, Scan};
 use crate::failure::Context;
 use crate::file_state::{self, Content, FileState};
+use crate::files::access_lists::{self, AccessLists};
 use crate::files::contents::Contents;
 use crate::files::{have_same_bytes, real};
 use crate::paths::Places;
@@ -259,6 +260,7 @@ impl Baseline {
             _ if !found.is_wanted => return Ok(Saved::Nothing),
             FileType::RegularFile => {}
             FileType::Symlink => return fs::read_link(path).map(Saved::Link),
+            FileType::Directory => return Ok(Saved::Directory(AccessLists::of(path))),
             _ => return Ok(Saved::Plain),
         }
         let is_database = sqlite::is_database(path, size);
@@ -267,7 +269,9 @@ impl Baseline {
             .and_then(Item::content)
             && !is_database
             && let Ok(earlier) = self.copies.open(copy)
-            && have_same_bytes(earlier, real::open(path)?)?
+            && let file = real::open(path)?
+            && [&earlier, &file].map(access_lists::of_file) == [None, None]
+            && have_same_bytes(earlier, file)?
         {
             return Ok(Saved::File(copy));
         }

@@ -17,6 +17,7 @@ use nexus_kernel::{Error, Result};
 use crate::controls::Controls;
 use crate::git::layout::Repository;
 use crate::paths::{parent, resolved};
+use crate::rules::mounts::MountTable;
 use crate::rules::settings::Settings;
 use crate::rules::{self, Access, Rule, hosts};
 use crate::run::Run;
@@ -53,6 +54,10 @@ pub(crate) fn check_folder(run: &Run) -> Result<()> {
         "a run in place cannot cover the home folder, or a folder above it; change to the project's folder first"
     } else if places.runs.starts_with(project) || project.starts_with(&places.runs) {
         "the baseline must be stored outside the folder; set XDG_DATA_HOME to another place"
+    } else if let Some(mount) = MountTable::read()?.zone_around(project) {
+        let why = "a run in place cannot work in a mount or above one, because a drop would not restore the roles of \
+             directories; use `nexus run --on`, or unmount it";
+        return Err(Error::invalid(why).with("mount", mount.display()));
     } else {
         return Ok(());
     };

@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::{OsStr, OsString};
 use std::fs::Metadata;
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::FileType;
 
 use crate::file_state::{self, Content};
+use crate::files::access_lists::AccessLists;
 use crate::paths::parent;
 
 const HEADER: &[u8] = b"nexus baseline 1\n";
@@ -31,10 +32,12 @@ pub(super) struct Stat {
 }
 
 impl Stat {
-    /// Only files and links get a size and times. Those of a directory change with its entries.
+    /// Only files and links get a size and a modification time. Those of a directory change with its entries, but
+    /// its ctime is the only sign of a new access control list.
     pub(super) fn of(found: &Metadata) -> Self {
         let plain = Self {
             ino: found.ino(),
+            changed: file_state::changed(found),
             mode: found.mode(),
             uid: found.uid(),
             gid: found.gid(),
@@ -46,7 +49,6 @@ impl Stat {
         Self {
             size: found.len(),
             modified: file_state::modified(found),
-            changed: file_state::changed(found),
             ..plain
         }
     }
@@ -69,12 +71,13 @@ impl Stat {
 pub(super) enum Saved {
     /// A file that has no copy, or a directory whose entries are not listed.
     Nothing,
-    /// A directory, a pipe or a socket.
+    /// A pipe or a socket.
     Plain,
     /// A log of an SQLite database. The copy of the database has it applied.
     Log,
     File(Content),
     Link(PathBuf),
+    Directory(Box<AccessLists>),
 }
 
 #[derive(Clone)]
@@ -198,6 +201,11 @@ impl Writer {
                 self.number(4);
                 self.text(target.as_os_str());
             }
+            Saved::Directory(lists) => {
+                self.number(5);
+                self.text(OsStr::from_bytes(&lists.access));
+                self.text(OsStr::from_bytes(&lists.default));
+            }
         }
     }
 }
@@ -234,6 +242,10 @@ impl Reader<'_> {
             2 => Saved::Log,
             3 => Saved::File(self.number()?),
             4 => Saved::Link(self.text()?.into()),
+            5 => Saved::Directory(Box::new(AccessLists {
+                access: self.text()?.into_vec(),
+                default: self.text()?.into_vec(),
+            })),
             _ => return None,
         };
         Some(Item { stat, saved })

@@ -176,6 +176,11 @@ impl<'a> Recorder<'a> {
             gid: stat.gid,
             modified: stat.modified,
             accessed: None,
+            access_lists: match saved {
+                Saved::Directory(lists) => Some(lists.clone()),
+                Saved::File(_) => Some(Box::default()),
+                _ => None,
+            },
         }))
     }
 
@@ -190,7 +195,7 @@ impl<'a> Recorder<'a> {
         let (from, to) = (change.from.as_ref(), change.to.as_ref());
         let is_late = self
             .last_alive
-            .zip(update.found)
+            .zip(update.found.filter(|it| !it.stat.is_directory()))
             .is_some_and(|(alive, found)| found.stat.changed > alive);
         let known = self.run.state.stage.get(path);
         let entry = match known {

@@ -20,7 +20,7 @@ use rustix::io::Errno;
 use crate::failure::Context;
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
 use crate::files::contents::{self, Contents, SINGLE_FLUSHES_MAX};
-use crate::files::real;
+use crate::files::{access_lists, real};
 use crate::paths::parent;
 use crate::stage::Change;
 use crate::{git, sqlite};
@@ -178,10 +178,14 @@ impl Writer<'_> {
                 let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
                 let mut file =
                     fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
+                if thing.access_lists.is_some() {
+                    // A file that is moved or restored inherits no list. Mostly there is none to remove.
+                    let _ = fs::fremovexattr(&file, access_lists::ACCESS);
+                }
                 contents::copy(&contents.open(content)?, &mut file)?;
                 if step.from.as_ref().is_some_and(FileState::is_file) {
                     // A replaced file keeps its security labels, and its access control list or the lack of one.
-                    let _ = fs::fremovexattr(&file, contents::ACCESS_LIST);
+                    let _ = fs::fremovexattr(&file, access_lists::ACCESS);
                     let stays = |name: &[u8]| name != b"security.capability";
                     real::open(&step.path)
                         .iter()
@@ -306,6 +310,9 @@ fn close(step: &Change, to: &FileState) -> io::Result<()> {
     let inherited = real::metadata(path)?
         .filter(|_| is_new)
         .map_or(0, |made| made.mode() & 0o2000);
+    if let Some(lists) = &to.access_lists {
+        lists.set_on(path)?;
+    }
     give(&real::handle(parent(path))?, name(path), to)?;
     set_mode(path, to.mode | inherited)
 }

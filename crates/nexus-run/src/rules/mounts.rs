@@ -27,7 +27,7 @@ pub(super) struct Mount {
 }
 
 /// The mounts that no other mount covers.
-pub(super) struct MountTable(Vec<Mount>);
+pub(crate) struct MountTable(Vec<Mount>);
 
 /// Two paths of the same file or directory.
 #[derive(Debug, PartialEq, Eq)]
@@ -53,6 +53,11 @@ impl Mount {
             filesystem: filesystem.map(|field| text(field)).collect(),
         })
     }
+
+    /// A zone has the type `fuse.nexus` only if `fusermount3` has mounted it.
+    fn is_zone(&self) -> bool {
+        matches!(&self.filesystem[..], [kind, source, ..] if kind.starts_with("fuse") && source == "nexus")
+    }
 }
 
 /// The kernel writes a space, a tab, a newline and a backslash as `\` and three octal digits.
@@ -69,7 +74,7 @@ fn unescape(field: &[u8]) -> PathBuf {
 }
 
 impl MountTable {
-    pub(super) fn read() -> Result<Self> {
+    pub(crate) fn read() -> Result<Self> {
         let text = std::fs::read(MOUNTINFO).could_not("read the mount table", MOUNTINFO)?;
         Ok(Self::parse(&text))
     }
@@ -90,6 +95,17 @@ impl MountTable {
     fn serving(&self, path: &Path) -> Option<&Mount> {
         let above = self.iter().filter(|mount| path.starts_with(&mount.point));
         above.max_by_key(|mount| mount.point.as_os_str().len())
+    }
+
+    /// Returns the mount point of a zone that contains `path`, or is below it.
+    pub(crate) fn zone_around(&self, path: &Path) -> Option<&Path> {
+        let below = self.iter().filter(|mount| mount.point.starts_with(path));
+        let zone = self
+            .serving(path)
+            .into_iter()
+            .chain(below)
+            .find(|mount| mount.is_zone())?;
+        Some(&zone.point)
     }
 
     /// Returns the other paths of `path` and its descendants: one group for the filesystem that

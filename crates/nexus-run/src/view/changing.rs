@@ -10,11 +10,12 @@ use std::sync::Arc;
 use fuser::{Errno, FileAttr, Owner};
 
 use super::nodes::Ino;
-use super::{Cached, Done, RequiredAccess, View};
+use super::{Cached, Done, REFUSALS_MAX, RequiredAccess, View};
 use crate::file_state::{self, Body, FileState, Stamp};
 use crate::files::real;
 use crate::journal::{Action, Record};
 use crate::paths::{AnyPath, moved};
+use crate::rules::mounts::MountTable;
 use crate::stage::{Entry, Set};
 use crate::{clock, sqlite};
 
@@ -110,7 +111,7 @@ impl View {
                 if let Some(ino) = self.nodes.at(path) {
                     self.open.remove(&ino);
                 }
-                Ok(thing.with(Body::Staged(content)))
+                Ok(thing.holding(Body::Staged(content)))
             }
             Body::Device => Err(Errno::EPERM.into()),
             _ => Ok(thing),
@@ -209,6 +210,7 @@ impl View {
             gid: by.gid,
             modified: clock::now(),
             accessed: None,
+            access_lists: None,
         };
         if above.mode & libc::S_ISGID != 0 {
             thing.gid = above.gid;
@@ -279,6 +281,26 @@ impl View {
 
     /// Renames an entry, copying all real files below it. Every moved path must be writable at both
     /// source and destination, so that a move cannot evade a rule. Hidden entries stay behind.
+    /// Refuses to rename a directory of a mounted zone. A keep would create a new directory without its roles, so the
+    /// files of a restricted one would be open. On `EXDEV`, `mv` would copy them.
+    fn check_keeps_roles(&mut self, path: &Path) -> Done<()> {
+        if !self.real(path)?.is_some_and(|found| found.is_dir()) {
+            return Ok(());
+        }
+        let mounts = MountTable::read().map_err(io::Error::other)?;
+        if mounts.zone_around(path).is_none() {
+            return Ok(());
+        }
+        if self.refused.len() < REFUSALS_MAX && self.refused.insert(path.to_owned()) {
+            self.run.notice(format!(
+                "{} was not renamed, because a directory in a mount would lose its roles; rename it outside the \
+                 run, or use `nexus run --on`",
+                self.run.shown(path)
+            ))?;
+        }
+        Err(Errno::EPERM.into())
+    }
+
     pub(super) fn rename(
         &mut self,
         from: (Ino, &OsStr),
@@ -290,6 +312,7 @@ impl View {
         if replaced.is_some() && !may_replace {
             return Err(Errno::EEXIST.into());
         }
+        self.check_keeps_roles(&from)?;
         let (mut moving, mut ahead) = (Vec::new(), vec![from.clone()]);
         while let Some(path) = ahead.pop() {
             self.permit(&path, RequiredAccess::Change)?;
@@ -352,7 +375,13 @@ impl View {
             }
         };
         self.fresh.insert(content);
-        self.replace(ino, &thing, thing.with(Body::Staged(content)), did, bytes)?;
+        self.replace(
+            ino,
+            &thing,
+            thing.holding(Body::Staged(content)),
+            did,
+            bytes,
+        )?;
         self.nodes.get_mut(ino)?.writer = thread;
         Ok(self.keep_open(ino, self.run.contents.open_to_write(content)?))
     }

@@ -45,16 +45,11 @@ impl Umount {
     }
 }
 
-/// Returns the folders on which zones are mounted.
-pub(in crate::commands) fn mount_points() -> Result<Vec<PathBuf>> {
-    let mounts = fs::read("/proc/self/mounts")
-        .map_err(|error| io_error("the list of mounts could not be read", &error))?;
-    Ok(zones(&mounts).collect())
-}
-
 /// Resolves `directory` to an absolute path, and fails if no zone is mounted there.
 fn mounted_at(directory: &Path) -> Result<PathBuf> {
-    let zones = mount_points()?;
+    let mounts = fs::read("/proc/self/mounts")
+        .map_err(|error| io_error("the list of mounts could not be read", &error))?;
+    let zones: Vec<_> = zones(&mounts).collect();
     let mut full = full_name(directory)?;
     for _ in 0..LINKS_MAX {
         if zones.contains(&full) {
@@ -66,7 +61,7 @@ fn mounted_at(directory: &Path) -> Result<PathBuf> {
         full = full_name(&full.with_file_name(target))?;
     }
     Err(Error::not_found(
-        "no zone is mounted there; `findmnt -t fuse.nexus` lists the mounted zones",
+        "no zone is mounted there; `findmnt --source nexus` lists the mounted zones",
     )
     .with("directory", full.display()))
 }

@@ -174,26 +174,10 @@ async fn start(app: &mut App, run: Run, runs: &Runs, session: Session) -> Result
         Some(fork) => on_node::session(app, runs, run, &fork, session)
             .await
             .map_err(super::in_folder::name_flag)?,
-        None => {
-            warn_in_mount()?;
-            session.run(run)?
-        }
+        None => session.run(run)?,
     };
     app.exit = Exit::Of(ended.status);
     Ok(ended)
-}
-
-/// A local run knows nothing of roles, and writes a renamed directory as a new one.
-fn warn_in_mount() -> Result<()> {
-    let here = here()?;
-    let points = crate::commands::mount::mount_points().unwrap_or_default();
-    if points.iter().any(|point| here.starts_with(point)) {
-        crate::report::warn(
-            "this folder is in a mount, where a restricted directory that the run renames loses its \
-             restriction; use `nexus run --on` for a node's files",
-        );
-    }
-    Ok(())
 }
 
 /// Handles `nexus run exec` from inside the run, where the private view is already set up.
