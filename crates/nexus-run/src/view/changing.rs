@@ -279,8 +279,6 @@ impl View {
         Ok(())
     }
 
-    /// Renames an entry, copying all real files below it. Every moved path must be writable at both
-    /// source and destination, so that a move cannot evade a rule. Hidden entries stay behind.
     /// Refuses to rename a directory of a mounted zone. A keep would create a new directory without its roles, so the
     /// files of a restricted one would be open. On `EXDEV`, `mv` would copy them.
     fn check_keeps_roles(&mut self, path: &Path) -> Done<()> {
@@ -301,6 +299,8 @@ impl View {
         Err(Errno::EPERM.into())
     }
 
+    /// Renames an entry, copying all real files below it. Every moved path must be writable at both
+    /// source and destination, so that a move cannot evade a rule. Hidden entries stay behind.
     pub(super) fn rename(
         &mut self,
         from: (Ino, &OsStr),
