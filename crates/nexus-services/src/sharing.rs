@@ -36,6 +36,7 @@ mod subzones;
 mod table;
 
 pub use authorizer::SharingAuthorizer;
+pub use copies::is_role_text;
 pub use guests::OPERATORS;
 #[doc(inline)]
 pub use nexus_service_api::entities::{Entity, Namespace, Relationship};

@@ -4,8 +4,10 @@ use bytes::Bytes;
 use nexus_fs::{CONTENT_BYTES_MAX, Etag, PATH_BYTES_MAX};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::check_actor;
+use nexus_services::sharing::is_role_text;
 use nexus_tree::content::Layout;
 use nexus_tree::path;
+use nexus_tree::steps::{KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
 use prost::{Message, Oneof};
 
 use crate::records::{DIRECTORY, FILE, SYMLINK, Source, UNIT, Update, Value, Version};
@@ -235,7 +237,8 @@ fn is_usable_clock(clock: i64) -> bool {
 }
 
 impl Update {
-    /// Checks an update from `site`, and puts that name on the site's own changes.
+    /// Checks an update from `site`, and puts that name on the site's own changes. The tree's own checks do
+    /// not suffice: a site passes on what it never puts in its tree, such as the versions of a replayed rename.
     pub(crate) fn accept_from(&mut self, site: &str) -> Result<()> {
         check_path(&self.path)?;
         if let Some(from) = &self.moved_from {
@@ -244,6 +247,7 @@ impl Update {
         let session = self.by.session.as_deref().unwrap_or_default();
         let is_valid = self.heads.len() <= HEADS_MAX
             && self.heads.iter().all(|it| is_well_formed(it, &self.path))
+            && self.barriers.iter().all(|it| is_role_text(&it.role.text))
             && self.heads.iter().enumerate().all(|(at, head)| {
                 self.context.covers(head.dot)
                     && self.heads[..at].iter().all(|it| it.dot != head.dot)
@@ -282,7 +286,10 @@ fn is_well_formed(head: &Version, path: &str) -> bool {
                 && head.value.size <= CONTENT_BYTES_MAX.saturating_mul(2)
         }
     };
+    let roles = head.roles.iter().map(|it| &it.text);
+    let mut roles = roles.chain(head.members().iter().flat_map(|it| &it.roles));
     has_valid_value
+        && roles.all(|it| is_role_text(it))
         && (head.value.kind == FILE || head.value.kind == SYMLINK || head.inputs.is_empty())
         && head.former.iter().all(|it| check_path(it).is_ok())
         && is_usable_clock(head.clock)
@@ -296,5 +303,10 @@ fn is_valid_value(value: &Value) -> bool {
         DIRECTORY => value.etag.is_empty() && value.size == 0,
         _ => false,
     };
-    fits_kind && value.mode <= 0o7777
+    let fits_metadata = value.metadata.iter().all(|(key, bytes)| {
+        (1..=KEY_BYTES_MAX).contains(&key.len())
+            && !key.contains('\0')
+            && bytes.len() <= VALUE_BYTES_MAX
+    });
+    fits_kind && value.mode <= 0o7777 && fits_metadata && value.metadata.len() <= KEYS_MAX
 }

@@ -1,12 +1,13 @@
 //! Reads and writes roles and other relationships as texts that mean the same in every copy of a zone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use nexus_api::Role;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
-use nexus_relations::{Change, Filter, Object, Tuple};
+use nexus_relations::{Change, Files, Filter, Object, Tuple};
 use nexus_service_api::Context;
 
 use super::files::STOP;
@@ -28,6 +29,19 @@ pub(super) fn text_of(tuple: &Tuple) -> String {
             .to_string()
             .split_off(tuple.object.to_string().len() + 1),
     }
+}
+
+/// Returns whether a text is a role that any file of any zone can have.
+#[doc(hidden)]
+#[must_use]
+pub fn is_role_text(text: &str) -> bool {
+    // A zone's own definitions cannot change the relations of a file.
+    static BUILT_IN: LazyLock<Files> =
+        LazyLock::new(|| Files::new("").expect("the default schema is valid"));
+    parse(0, text).is_ok_and(|tuple| {
+        (tuple.relation == STOP) == (text == STOP)
+            && BUILT_IN.validate(&[Change::Write(tuple)]).is_ok()
+    })
 }
 
 /// These methods check no permissions. They fail with `Unavailable` if the roles are in doubt.

@@ -32,6 +32,18 @@ impl Want {
     }
 }
 
+/// Refuses two sizes for one content. Its hash confirms a size only when it is fetched, which happens at most
+/// once, and a row with a false size would stop every site that this one passes it on to.
+fn check_sizes<'a>(wants: impl Iterator<Item = &'a Want>) -> Result<()> {
+    let mut sizes = HashMap::new();
+    for source in wants.flat_map(|it| it.local.iter().chain([&it.remote])) {
+        if *sizes.entry(&source.etag).or_insert(source.size) != source.size {
+            return Err(refused("a content with the wrong size").with("path", &source.path));
+        }
+    }
+    Ok(())
+}
+
 #[declare_send]
 impl Engine {
     pub(crate) async fn wanted(&self, updates: &[Update]) -> Result<Vec<Want>> {
@@ -54,11 +66,13 @@ impl Engine {
                 }
             }
         }
-        Ok(wants)
+        check_sizes(wants.iter().map(|it| &it.0))?;
+        wants.retain(|(want, is_there)| *is_there || want.is_here());
+        Ok(wants.into_iter().map(|it| it.0).collect())
     }
 
-    /// Pairs each content of a head with what the rows have of it.
-    fn wants_of(&self, head: &Version, path: &str, rows: &[Arc<Row>]) -> Vec<Want> {
+    /// Pairs each content of a head with what the rows have of it, and says whether the other site has it.
+    fn wants_of(&self, head: &Version, path: &str, rows: &[Arc<Row>]) -> Vec<(Want, bool)> {
         let (mut by_etag, mut by_path) = (HashMap::new(), HashMap::new());
         for row in rows.iter().rev() {
             for own in &row.heads {
@@ -77,8 +91,7 @@ impl Engine {
                 .cloned();
             (Want { remote, local }, is_there)
         });
-        let wants = wants.filter(|(want, is_there)| *is_there || want.is_here());
-        wants.map(|it| it.0).collect()
+        wants.collect()
     }
 
     /// Applies as many updates as fit in one commit, and returns their number. If a local commit gets in

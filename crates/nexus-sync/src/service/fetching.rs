@@ -115,7 +115,10 @@ impl Remote {
                     stored => Some(Staged::Stored(Arc::new(stored?))),
                 },
                 _ if store.is_inline(remote.size as usize) => None,
-                _ => self.local_blob(&remote.etag).await.map(Staged::Bytes),
+                _ => self
+                    .local_blob(&remote.etag, remote.size)
+                    .await
+                    .map(Staged::Bytes),
             };
             match staged {
                 Some(staged) => _ = contents.staged.insert(remote.etag, staged),
@@ -135,11 +138,12 @@ impl Remote {
         Ok(())
     }
 
-    /// Returns a blob if this site has an intact copy, even one that an interrupted transfer left.
-    async fn local_blob(&self, etag: &[u8]) -> Option<Bytes> {
+    /// Returns a blob if this site has an intact copy of that size, even one that an interrupted transfer left.
+    async fn local_blob(&self, etag: &[u8], size: u64) -> Option<Bytes> {
         let (store, etag) = (&self.store.tree.content, Etag::from_bytes(etag).ok()?);
         store.objects.head(&blob_key(&etag)).await.ok()?;
-        store.read_blob(&etag).await.ok()
+        let bytes = store.read_blob(&etag).await.ok()?;
+        (bytes.len() as u64 == size).then_some(bytes)
     }
 
     /// Returns `None` for each part that the other site cannot read.
@@ -281,11 +285,7 @@ impl Remote {
     }
 
     async fn chunk(self, etag: Bytes, part: Part) -> Result<Bytes> {
-        match self
-            .local_blob(&etag)
-            .await
-            .filter(|it| it.len() as u64 == part.length)
-        {
+        match self.local_blob(&etag, part.length).await {
             Some(bytes) => Ok(bytes),
             None => {
                 let fetched = self.request(vec![part.clone()]).await?.pop().flatten();

@@ -12,6 +12,7 @@ use super::mutations::{ROUND_BYTES, check};
 use super::renames::{rename, sees, set_roles};
 use super::sites::{HOUR, Running, Tamper, settle, sites};
 use crate::messages::{Response, decode};
+use crate::records::Version;
 use crate::vector::Dot;
 
 async fn assert_reports(site: &Running, text: &str) {
@@ -310,6 +311,50 @@ async fn a_site_stops_waiting_for_invented_changes() {
         [89, 9, 43, 227, 89, 53],
         [210, 128, 173, 88, 9, 39],
         [99, 9, 0, 2, 240, 42],
+    ];
+    Box::pin(check(rounds.as_flattened())).await;
+}
+
+/// A replay puts none of the received versions in the tree, but a third site may have to.
+#[tokio::test]
+async fn a_faulty_rename_is_not_passed_on() {
+    fn file(response: &mut Response, change: fn(&mut Version)) {
+        let heads = response.updates.iter_mut().flat_map(|it| &mut it.heads);
+        heads.filter(|it| !it.is_directory()).for_each(change);
+    }
+    let cases: [Tamper; 6] = [
+        |it| file(it, |it| it.value.size += 1),
+        |it| file(it, |it| it.roles[0].text.clear()),
+        |it| file(it, |it| it.roles[0].text = "reader@user:ann".into()),
+        |it| file(it, |it| it.roles[0].text = "owner@user:*".into()),
+        |it| file(it, |it| it.roles[0].text = "stop@file:0".into()),
+        |it| file(it, |it| it.value.metadata = [<_>::default()].into()),
+    ];
+    let [a, b] = sites().await;
+    a.write("/d/f", "text").await;
+    set_roles(&a, "/d/f", &["stop", "viewer@user:*"]).await;
+    settle(&[&a, &b]).await;
+    let before = b.describe().await;
+    rename(&a, "/d", "/e").await;
+    for tamper in cases {
+        *a.network.tamper.lock() = Some(tamper);
+        b.pull(&a).await.unwrap_err();
+        assert_reports(&b, "which was refused").await;
+        assert_eq!(b.describe().await, before);
+    }
+    *a.network.tamper.lock() = None;
+    settle(&[&a, &b]).await;
+}
+
+/// The last two rounds damage a size and a role in a rename.
+#[tokio::test]
+async fn damaged_roles_and_sizes_do_not_stop_a_third_site() {
+    let rounds = [
+        [127, 0, 0, 0, 0, 0],
+        [0, 0, 47, 0, 0, 18],
+        [0, 1, 0, 0, 0, 0],
+        [64, 0, 6, 47, 0, 0],
+        [18, 0, 1, 0, 0, 0],
     ];
     Box::pin(check(rounds.as_flattened())).await;
 }
