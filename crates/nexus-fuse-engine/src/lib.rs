@@ -11,7 +11,7 @@
 //!
 //! | module | purpose |
 //! | --- | --- |
-//! | `mount` | mounting and unmounting |
+//! | `mount`, `mount_table` | mounting and unmounting; the kernel's list of mounts |
 //! | `options` | mount options |
 //! | `volume` | the interface to a local or remote zone |
 //! | `filesystem`, `replies` | one method for each FUSE request, and the replies |
@@ -45,6 +45,7 @@ mod listing;
 mod locks;
 mod mappings;
 mod mount;
+mod mount_table;
 mod mounted;
 mod names;
 mod negotiation;
@@ -58,6 +59,7 @@ mod xattrs;
 mod zones;
 
 pub use mount::{Mount, NO_FUSE};
+pub use mount_table::{MountEntry, MountTable};
 #[doc(hidden)]
 pub use nexus_types::Conflicts;
 pub use nexus_types::PastContent;

@@ -21,6 +21,7 @@ use crate::bridge::Bridge;
 use crate::coherence::Coherence;
 use crate::filesystem::ZoneFilesystem;
 use crate::history::{ConflictFiles, States, System, WithPast};
+use crate::mount_table::{MountTable, NAME};
 use crate::mounted::Core;
 use crate::options::Options;
 use crate::volume::Volume;
@@ -31,8 +32,6 @@ pub const NO_FUSE: &str = "fuse";
 
 const DEVICE: &str = "/dev/fuse";
 const READ_AHEAD_KIB: &str = "1024";
-/// The filesystem name in the kernel's mount table.
-const NAME: &str = "nexus";
 
 /// A mounted zone. Dropping it without calling [`unmount`](Self::unmount) also unmounts the zone.
 /// If programs are still using the mount, the drop waits for a few seconds and unmounting then
@@ -305,24 +304,12 @@ fn remove_stale_mount(directory: &Path) {
     let Ok(full) = std::path::absolute(directory) else {
         return;
     };
+    let is_zone = || MountTable::read().is_ok_and(|it| it.has_zone_at(&full));
     // List the folder instead of calling `stat`, which the kernel may serve from its cache.
-    if fs::read_dir(&full).is_err_and(is_dead) && is_ours(&full) {
+    if fs::read_dir(&full).is_err_and(is_dead) && is_zone() {
         let cleared = rustix::mount::unmount(&full, UnmountFlags::DETACH);
         tracing::warn!(directory = %full.display(), ?cleared, "found a stale mount of an exited process and tried to remove it");
     }
-}
-
-/// Returns whether the topmost mount on the folder is a Nexus zone, according to the kernel's mount
-/// table.
-fn is_ours(directory: &Path) -> bool {
-    let list = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let mounts = list.lines().filter_map(|line| {
-        let mut fields = line.split(' ');
-        Some((fields.next()?, fields.next()?, fields.next()?))
-    });
-    let mut here = mounts.filter(|(_, at, _)| Path::new(at) == directory);
-    let last = here.next_back();
-    last.is_some_and(|(name, _, kind)| name == NAME && kind.starts_with("fuse"))
 }
 
 fn is_fuse(directory: &Path) -> io::Result<bool> {

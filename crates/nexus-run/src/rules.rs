@@ -16,7 +16,7 @@ pub(crate) mod agents;
 mod aliases;
 pub(crate) mod hosts;
 mod links;
-pub(crate) mod mounts;
+mod mounts;
 mod patterns;
 pub(crate) mod settings;
 mod sources;

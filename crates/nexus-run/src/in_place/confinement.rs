@@ -12,12 +12,12 @@ use landlock::{
     ABI, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreated,
     RulesetCreatedAttr, RulesetError, path_beneath_rules,
 };
+use nexus_fuse_engine::MountTable;
 use nexus_kernel::{Error, Result};
 
 use crate::controls::Controls;
 use crate::git::layout::Repository;
 use crate::paths::{parent, resolved};
-use crate::rules::mounts::MountTable;
 use crate::rules::settings::Settings;
 use crate::rules::{self, Access, Rule, hosts};
 use crate::run::Run;

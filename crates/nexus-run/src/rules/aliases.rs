@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::mounts::{Alias, MountTable};
+use nexus_fuse_engine::MountTable;
+
+use super::mounts::{Alias, aliases};
 use super::{Access, Pattern, Rules};
 use crate::sandbox::layout::SYSTEM;
 
@@ -45,7 +47,7 @@ impl Rules {
         };
         let mut found = Vec::new();
         for (path, _) in self.paths().filter(|(_, it)| it.restricts_reading()) {
-            let groups = mounts.aliases(path).into_iter();
+            let groups = aliases(mounts, path).into_iter();
             let aliases = groups.filter(|group| !is_shown(group, path)).flatten();
             let exposed = aliases.filter(|alias| self.exposes(alias));
             found.extend(exposed.map(|alias| alias.other));
@@ -63,7 +65,7 @@ impl Rules {
             .filter(|it| it.access.restricts_reading())
         {
             let is_of_project = pattern.base.starts_with(&self.project);
-            for alias in mounts.aliases(&pattern.base).into_iter().flatten() {
+            for alias in aliases(mounts, &pattern.base).into_iter().flatten() {
                 if !is_of_project && alias.other.starts_with(&self.project) {
                     continue;
                 }

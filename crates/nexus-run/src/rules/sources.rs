@@ -6,11 +6,11 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
+use nexus_fuse_engine::MountTable;
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::agents::Agent;
-use super::mounts::MountTable;
 use super::windows::Windows;
 use super::{Access, Pattern, Rule, Rules};
 use crate::failure::Context;

@@ -4,7 +4,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
-use super::mounts::{Mount, MountTable};
+use nexus_fuse_engine::{MountEntry, MountTable};
+
 use super::{Access, Rule};
 use crate::files::real;
 use crate::paths::Places;
@@ -73,7 +74,7 @@ impl Windows {
 }
 
 /// WSL 1 has the type `drvfs`. WSL 2 has `9p`, with `drvfs` as its source or among its options.
-fn is_drive(mount: &Mount) -> bool {
+fn is_drive(mount: &MountEntry) -> bool {
     let is_wsl = |field: &String| field == "drvfs" || field.contains("aname=drvfs");
     let is_ntfs = |kind: &String| kind.starts_with("ntfs");
     mount.filesystem.iter().any(is_wsl) || mount.filesystem.first().is_some_and(is_ntfs)

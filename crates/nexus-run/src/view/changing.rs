@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use fuser::{Errno, FileAttr, Owner};
 
+use nexus_fuse_engine::MountTable;
+
 use super::nodes::Ino;
 use super::{Cached, Done, REFUSALS_MAX, RequiredAccess, View};
 use crate::file_state::{self, Body, FileState, Stamp};
 use crate::files::real;
 use crate::journal::{Action, Record};
 use crate::paths::{AnyPath, moved};
-use crate::rules::mounts::MountTable;
 use crate::stage::{Entry, Set};
 use crate::{clock, sqlite};
 

@@ -133,6 +133,20 @@ fn a_mount_of_data_in_the_background_lets_go_of_its_caller() {
     cli.ok(["umount".as_ref(), folder.path().as_os_str()]);
 }
 
+#[test]
+fn a_stale_mount_is_replaced_in_a_folder_with_a_space_in_its_name() {
+    let home = Home::new();
+    let node = home.start();
+    let (cli, folder) = (node.cli(), TempDir::with_prefix("nexus mount-"));
+    let folder = folder.expect("it is writable");
+    let process = Process::start(cli.command(["mount"]).arg(folder.path()));
+    let mounted = |line: &str| line.starts_with("mounted on ").then_some(());
+    process.wait_for_line("that it is mounted (as root)", WAIT_MAX, mounted);
+    process.kill();
+    in_the_background(&cli, folder.path());
+    cli.ok(["umount".as_ref(), folder.path().as_os_str()]);
+}
+
 /// Mounts with all that a caller may wait for: both outputs, and one more descriptor of a pipe.
 #[track_caller]
 fn in_the_background(cli: &Cli, folder: &Path) {

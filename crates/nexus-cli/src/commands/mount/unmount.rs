@@ -1,13 +1,12 @@
 //! `nexus umount`: unmounts a zone.
 
-use std::ffi::OsString;
 use std::fs;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use nexus_client::{Error, Kind, Result};
+use nexus_fuse_engine::MountTable;
 use rustix::io::Errno;
 use rustix::mount::UnmountFlags;
 use serde_json::json;
@@ -16,8 +15,6 @@ use super::Umount;
 use crate::app::App;
 use crate::io::io_error;
 
-/// The source name of Nexus mounts in `/proc/self/mounts`.
-const NAME: &[u8] = b"nexus";
 /// The maximum number of symbolic links to follow.
 const LINKS_MAX: usize = 40;
 /// How long a busy mount is retried. After another client has renamed a directory, the mount itself looks up the
@@ -47,12 +44,10 @@ impl Umount {
 
 /// Resolves `directory` to an absolute path, and fails if no zone is mounted there.
 fn mounted_at(directory: &Path) -> Result<PathBuf> {
-    let mounts = fs::read("/proc/self/mounts")
-        .map_err(|error| io_error("the list of mounts could not be read", &error))?;
-    let zones: Vec<_> = zones(&mounts).collect();
+    let mounts = MountTable::read()?;
     let mut full = full_name(directory)?;
     for _ in 0..LINKS_MAX {
-        if zones.contains(&full) {
+        if mounts.has_zone_at(&full) {
             return Ok(full);
         }
         let Ok(target) = fs::read_link(&full) else {
@@ -76,31 +71,6 @@ fn full_name(directory: &Path) -> Result<PathBuf> {
         (Some(above), Some(name)) => above.join(name),
         _ => full,
     })
-}
-
-/// Returns the mount points of zones in the text of `/proc/self/mounts`.
-fn zones(mounts: &[u8]) -> impl Iterator<Item = PathBuf> {
-    mounts.split(|byte| *byte == b'\n').filter_map(|line| {
-        let mut fields = line.split(|byte| *byte == b' ');
-        let (name, at, kind) = (fields.next()?, fields.next()?, fields.next()?);
-        (name == NAME && kind.starts_with(b"fuse")).then(|| PathBuf::from(unescaped(at)))
-    })
-}
-
-/// Decodes the octal escapes that the kernel writes for whitespace and backslashes.
-fn unescaped(mut text: &[u8]) -> OsString {
-    let mut plain = Vec::with_capacity(text.len());
-    while let Some((first, rest)) = text.split_first() {
-        let escaped = rest.get(..3).filter(|_| *first == b'\\').and_then(octal);
-        plain.push(escaped.unwrap_or(*first));
-        text = if escaped.is_some() { &rest[3..] } else { rest };
-    }
-    OsString::from_vec(plain)
-}
-
-fn octal(digits: &[u8]) -> Option<u8> {
-    let digits = std::str::from_utf8(digits).ok()?;
-    u8::from_str_radix(digits, 8).ok()
 }
 
 fn unmount(directory: &Path, lazy: bool) -> Result<()> {
@@ -139,6 +109,3 @@ fn unmount_as_user(directory: &Path, lazy: bool) -> Result<()> {
             .with("reason", said),
     )
 }
-
-#[cfg(test)]
-mod tests;
