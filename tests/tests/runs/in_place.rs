@@ -150,6 +150,8 @@ fn a_repeated_run_copies_only_what_changed_and_old_baselines_go() {
         r#"echo one > a; echo one > b; baselines=$DESK/data/nexus/runs/.baselines
         copies() { stat -c '%n %i %y' $baselines/*/copies/*; }
         nexus run --in-place -- true; first=$(copies); nexus run --in-place -- true; same "$(copies)" "$first"
+        written=$(stat -c %y $baselines/*/manifest); touch c; rm c
+        nexus run --in-place -- true; same "$(stat -c %y $baselines/*/manifest)" "$written"
         # Only the ctime shows these changes.
         cp -p a ~/time; echo two > a; touch -r ~/time a
         has "$(place r 'echo six > a; touch -r ~/time a')" "M a"; nexus run drop r; same "$(cat a) $(copies | wc -l)" "two 2"

@@ -62,6 +62,24 @@ pub(super) struct Update {
     pub(super) found: Option<Found>,
 }
 
+impl Update {
+    /// Returns whether only the ctime of a directory differs, as that of `.git` does after each `git status`. Reading
+    /// its access control lists again in the next scan is cheaper than writing the manifest.
+    fn only_touches_directory(&self) -> bool {
+        let Some((old, new)) = self.old.as_ref().zip(self.new.as_ref()) else {
+            return false;
+        };
+        let changed = old.stat.changed;
+        old.stat.is_directory()
+            && old.saved == new.saved
+            && old.stat
+                == Stat {
+                    changed,
+                    ..new.stat
+                }
+    }
+}
+
 pub(super) fn folder_of(places: &Places, project: &Path) -> PathBuf {
     let hash = Sha1::digest(project.as_os_str().as_bytes());
     let name = hash.iter().take(16);
@@ -303,11 +321,11 @@ impl Baseline {
 
     /// Stores the updates in the manifest, and removes the copies that they replace.
     pub(super) fn commit(&mut self, updates: Vec<Update>) -> Result<()> {
-        if updates.is_empty() && self.is_complete {
-            return Ok(());
-        }
         for update in &updates {
             self.manifest.set(&update.path, update.new.clone());
+        }
+        if self.is_complete && updates.iter().all(Update::only_touches_directory) {
+            return Ok(());
         }
         let write = || -> io::Result<()> {
             let draft = self.folder.join("manifest.new");
