@@ -84,7 +84,7 @@ impl Contents {
             }
         }
         sqlite::recover(&copy, false)?;
-        Ok(Some(main.with(Body::Staged(
+        Ok(Some(main.holding(Body::Staged(
             self.rescue(&copy, &File::open(&copy)?)?,
         ))))
     }

@@ -25,8 +25,8 @@ pub(crate) struct FileState {
     /// The access time that a command set, for anything but a file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accessed: Option<i64>,
-    /// `None` for an entry that the run has created, which inherits the default list of its directory. For a file
-    /// these are empty, because its list is on its content.
+    /// `None` if the entry [is new](Self::inherits_access_lists). Only those of a directory have entries, because
+    /// a file's list is stored with its content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) access_lists: Option<Box<AccessLists>>,
 }
@@ -111,6 +111,12 @@ impl FileState {
             access_lists: None,
             ..*self
         }
+    }
+
+    /// Returns whether the run has created the entry, which then gets the default list of its directory. One that is
+    /// moved or restored does not.
+    pub(crate) fn inherits_access_lists(&self) -> bool {
+        self.access_lists.is_none()
     }
 
     pub(crate) fn is_directory(&self) -> bool {

@@ -163,13 +163,13 @@ impl Contents {
             return Ok(None);
         };
         let copy = self.copy(&file)?;
-        let before = state.with(Body::Real {
+        let before = state.holding(Body::Real {
             stamp,
             copy: Some(copy),
         });
         Ok(Some(Entry::new(
             Some(before),
-            Some(state.with(Body::Staged(copy))),
+            Some(state.holding(Body::Staged(copy))),
         )))
     }
 

@@ -91,7 +91,10 @@ fn only_new_files_inherit_a_default_access_control_list() {
         nexus run --in-place --name placed -- rm -r src; nexus run drop placed; plain src src/notes
         nexus run --name moved -- sh -c 'mv src lib; touch new'; nexus run exec moved -- sh -c 'echo more >> lib/code'
         nexus run keep moved; plain lib lib/notes lib/code; listed new
-        nexus run undo moved; plain src src/notes"#
+        nexus run undo moved; plain src src/notes
+        nexus run --in-place --name added -- sh -c 'echo theirs > mine'; echo more >> mine
+        python3 -c 'import os; os.removexattr("mine", "system.posix_acl_access")'
+        nexus run drop added --force; nexus run undo added; plain mine"#
     ));
 }
 

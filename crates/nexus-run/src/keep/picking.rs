@@ -135,6 +135,6 @@ impl Run {
             .ok_or(std::io::ErrorKind::NotFound)?;
         let content = self.contents.create_with(apply_hunks(&texts, chosen))?;
         self.contents.open(content)?.sync_all()?;
-        Ok(old.with(Body::Staged(content)))
+        Ok(old.holding(Body::Staged(content)))
     }
 }

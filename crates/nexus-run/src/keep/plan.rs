@@ -329,8 +329,8 @@ fn has_other_mode(from: &FileState, found: &FileState) -> bool {
         || from.stamp().is_some() && from.git_mode() != found.git_mode()
 }
 
-/// Performs a three-way merge. The content, mode and owners each come from the side that changed
-/// them.
+/// Performs a three-way merge. The content, mode, owners and access control lists each come from the side that
+/// changed them.
 fn merge(
     contents: &Contents,
     path: &Path,
@@ -344,7 +344,13 @@ fn merge(
             of(to)
         }
     };
+    let listed = if to.access_lists == from.access_lists {
+        found
+    } else {
+        to
+    };
     let with = |body| FileState {
+        access_lists: listed.access_lists.clone(),
         mode: pick(|thing| thing.mode),
         uid: pick(|thing| thing.uid),
         gid: pick(|thing| thing.gid),

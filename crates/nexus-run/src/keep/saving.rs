@@ -282,7 +282,7 @@ impl Run {
             io::copy(&mut from(store.open(own)?, start)?.take(added), file).map(drop)
         })?;
         Ok(Some(Change {
-            to: Some(found.with(Body::Staged(both))),
+            to: Some(found.holding(Body::Staged(both))),
             from: Some(found),
             ..change
         }))

@@ -178,8 +178,8 @@ impl Writer<'_> {
                 let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
                 let mut file =
                     fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
-                if thing.access_lists.is_some() {
-                    // A file that is moved or restored inherits no list. Mostly there is none to remove.
+                if !thing.inherits_access_lists() {
+                    // Mostly there is no list to remove.
                     let _ = fs::fremovexattr(&file, access_lists::ACCESS);
                 }
                 contents::copy(&contents.open(content)?, &mut file)?;
