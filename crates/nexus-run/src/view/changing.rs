@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use fuser::{Errno, FileAttr, Owner};
-
 use nexus_fuse_engine::MountTable;
 
 use super::nodes::Ino;

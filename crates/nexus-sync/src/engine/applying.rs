@@ -28,15 +28,18 @@ impl Want {
     pub(crate) fn is_here(&self) -> bool {
         self.local
             .as_ref()
-            .is_some_and(|it| it.etag == self.remote.etag)
+            .is_some_and(|it| it.etag == self.remote.etag && it.size == self.remote.size)
     }
 }
 
 /// Refuses two sizes for one content. Its hash confirms a size only when it is fetched, which happens at most
 /// once, and a row with a false size would stop every site that this one passes it on to.
-fn check_sizes<'a>(wants: impl Iterator<Item = &'a Want>) -> Result<()> {
+fn check_sizes(wants: &[Want]) -> Result<()> {
     let mut sizes = HashMap::new();
-    for source in wants.flat_map(|it| it.local.iter().chain([&it.remote])) {
+    for source in wants
+        .iter()
+        .flat_map(|it| it.local.iter().chain([&it.remote]))
+    {
         if *sizes.entry(&source.etag).or_insert(source.size) != source.size {
             return Err(refused("a content with the wrong size").with("path", &source.path));
         }
@@ -66,13 +69,11 @@ impl Engine {
                 }
             }
         }
-        check_sizes(wants.iter().map(|it| &it.0))?;
-        wants.retain(|(want, is_there)| *is_there || want.is_here());
-        Ok(wants.into_iter().map(|it| it.0).collect())
+        check_sizes(&wants).map(|()| wants)
     }
 
-    /// Pairs each content of a head with what the rows have of it, and says whether the other site has it.
-    fn wants_of(&self, head: &Version, path: &str, rows: &[Arc<Row>]) -> Vec<(Want, bool)> {
+    /// Pairs each content of a head with what the rows have of it.
+    fn wants_of(&self, head: &Version, path: &str, rows: &[Arc<Row>]) -> Vec<Want> {
         let (mut by_etag, mut by_path) = (HashMap::new(), HashMap::new());
         for row in rows.iter().rev() {
             for own in &row.heads {
@@ -91,7 +92,8 @@ impl Engine {
                 .cloned();
             (Want { remote, local }, is_there)
         });
-        wants.collect()
+        let wants = wants.filter(|(want, is_there)| *is_there || want.is_here());
+        wants.map(|it| it.0).collect()
     }
 
     /// Applies as many updates as fit in one commit, and returns their number. If a local commit gets in
@@ -357,6 +359,8 @@ impl Engine {
             for head in &mut update.heads {
                 *head = head.unlocated();
                 if let Some(here) = row.head(head.dot) {
+                    // The received value was not checked if the row already had this version.
+                    head.value.clone_from(&here.value);
                     (head.location, head.unit) = (here.location, here.unit.clone());
                 }
             }

@@ -359,6 +359,37 @@ async fn damaged_roles_and_sizes_do_not_stop_a_third_site() {
     Box::pin(check(rounds.as_flattened())).await;
 }
 
+/// After a false context, a site skips versions without checking their sizes, and must still pass them on.
+#[tokio::test]
+async fn an_unchecked_size_does_not_stop_a_third_site() {
+    let rounds = [
+        [0, 255, 255, 255, 252, 0],
+        [0, 0, 247, 255, 255, 255],
+        [120, 120, 120, 120, 120, 120],
+        [120, 6, 0, 0, 1, 0],
+    ];
+    Box::pin(check(rounds.as_flattened())).await;
+}
+
+#[tokio::test]
+async fn a_known_version_is_passed_on_with_its_true_size() {
+    let [a, b, c] = sites().await;
+    settle(&[&a, &b, &c]).await;
+    b.write("/f", "loses").await;
+    a.write("/f", "wins, and is longer").await;
+    a.pull(&b).await.unwrap();
+    b.pull(&a).await.unwrap();
+    a.write("/f", "edited").await;
+    *a.network.tamper.lock() = Some(|it| {
+        let conflicts = it.updates.iter_mut().filter(|it| it.heads.len() > 1);
+        conflicts.for_each(|it| it.heads[0].value.size += 1);
+    });
+    b.pull(&a).await.unwrap();
+    *a.network.tamper.lock() = None;
+    c.pull(&b).await.unwrap();
+    assert_eq!(c.read("/f").await.unwrap(), "edited");
+}
+
 #[tokio::test]
 async fn mutated_messages_harm_no_site() {
     let (seeds, rounds, mut failures) = (nexus_testkit::widened(40), 8, 0);
