@@ -301,12 +301,10 @@ fn check_directory(directory: &Path) -> Result<PathBuf> {
 /// prevent a new mount.
 fn remove_stale_mount(directory: &Path) {
     let is_dead = |error: io::Error| error.raw_os_error() == Some(fuser::Errno::ENOTCONN.code());
-    let Ok(full) = std::path::absolute(directory) else {
-        return;
-    };
-    let is_zone = || MountTable::read().is_ok_and(|it| it.has_zone_at(&full));
     // List the folder instead of calling `stat`, which the kernel may serve from its cache.
-    if fs::read_dir(&full).is_err_and(is_dead) && is_zone() {
+    if fs::read_dir(directory).is_err_and(is_dead)
+        && let Some(full) = MountTable::read().ok().and_then(|it| it.zone_at(directory))
+    {
         let cleared = rustix::mount::unmount(&full, UnmountFlags::DETACH);
         tracing::warn!(directory = %full.display(), ?cleared, "found a stale mount of an exited process and tried to remove it");
     }

@@ -10,6 +10,8 @@ use nexus_kernel::{Error, Result};
 /// The source of a mounted zone.
 pub(crate) const NAME: &str = "nexus";
 const MOUNTINFO: &str = "/proc/self/mountinfo";
+/// The maximum number of symbolic links to follow.
+const LINKS_MAX: usize = 40;
 
 /// A directory or file of a filesystem, attached to the tree.
 pub struct MountEntry {
@@ -103,10 +105,22 @@ impl MountTable {
         above.max_by_key(|mount| mount.point.as_os_str().len())
     }
 
-    /// Returns whether a zone is mounted on a directory, whose path must have no symbolic links.
+    /// Returns the mount point of the zone that is mounted on a directory. It follows symbolic links without accessing
+    /// the mount itself, which may not respond.
     #[must_use]
-    pub fn has_zone_at(&self, directory: &Path) -> bool {
-        self.iter().any(|it| it.point == directory && it.is_zone())
+    pub fn zone_at(&self, directory: &Path) -> Option<PathBuf> {
+        let mut path = std::path::absolute(directory).ok()?;
+        for _ in 0..LINKS_MAX {
+            let above = path.parent().and_then(|it| it.canonicalize().ok());
+            if let Some((above, name)) = above.zip(path.file_name()) {
+                path = above.join(name);
+            }
+            if self.iter().any(|it| it.point == path && it.is_zone()) {
+                return Some(path);
+            }
+            path = path.with_file_name(std::fs::read_link(&path).ok()?);
+        }
+        None
     }
 
     /// Returns the mount point of a zone that contains `path`, or is below it.
@@ -171,7 +185,7 @@ mod tests {
 26 25 0:35 / /mnt/covered rw - tmpfs none rw
 ",
         );
-        let is_zone = |path: &[u8]| table.has_zone_at(Path::new(OsStr::from_bytes(path)));
+        let is_zone = |path: &[u8]| table.zone_at(Path::new(OsStr::from_bytes(path))).is_some();
         assert!(is_zone(b"/mnt/a") && is_zone(b"/mnt/with blank\\") && is_zone(b"/mnt/\xff"));
         assert!(!is_zone(b"/mnt/other") && !is_zone(b"/mnt/covered") && !is_zone(b"/mnt/a/b"));
     }

@@ -134,7 +134,7 @@ fn a_mount_of_data_in_the_background_lets_go_of_its_caller() {
 }
 
 #[test]
-fn a_stale_mount_is_replaced_in_a_folder_with_a_space_in_its_name() {
+fn a_stale_mount_is_replaced_behind_a_link_and_with_a_space_in_its_name() {
     let home = Home::new();
     let node = home.start();
     let (cli, folder) = (node.cli(), TempDir::with_prefix("nexus mount-"));
@@ -143,8 +143,11 @@ fn a_stale_mount_is_replaced_in_a_folder_with_a_space_in_its_name() {
     let mounted = |line: &str| line.starts_with("mounted on ").then_some(());
     process.wait_for_line("that it is mounted (as root)", WAIT_MAX, mounted);
     process.kill();
-    in_the_background(&cli, folder.path());
-    cli.ok(["umount".as_ref(), folder.path().as_os_str()]);
+    std::os::unix::fs::symlink(folder.path(), cli.folder().join("link")).expect("it is new");
+    let process = Process::start(&mut cli.command(["mount", "link"]));
+    process.wait_for_line("that it is mounted again", WAIT_MAX, mounted);
+    cli.ok(["umount", "link"]);
+    process.wait_for_success(WAIT_MAX);
 }
 
 /// Mounts with all that a caller may wait for: both outputs, and one more descriptor of a pipe.

@@ -1,7 +1,6 @@
 //! `nexus umount`: unmounts a zone.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -15,8 +14,6 @@ use super::Umount;
 use crate::app::App;
 use crate::io::io_error;
 
-/// The maximum number of symbolic links to follow.
-const LINKS_MAX: usize = 40;
 /// How long a busy mount is retried. After another client has renamed a directory, the mount itself looks up the
 /// new path, and is busy for that moment.
 const BUSY_MAX: Duration = Duration::from_secs(1);
@@ -24,7 +21,14 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl Umount {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
-        let directory = mounted_at(&self.directory)?;
+        let directory = MountTable::read()?
+            .zone_at(&self.directory)
+            .ok_or_else(|| {
+                Error::not_found(
+                    "no zone is mounted there; `findmnt --source nexus` lists the mounted zones",
+                )
+                .with("directory", self.directory.display())
+            })?;
         let attempt = || match rustix::process::geteuid().is_root() {
             true => unmount(&directory, self.lazy),
             false => unmount_as_user(&directory, self.lazy),
@@ -40,37 +44,6 @@ impl Umount {
         app.out
             .show(|| json!({ "unmounted": directory }), |_| String::new())
     }
-}
-
-/// Resolves `directory` to an absolute path, and fails if no zone is mounted there.
-fn mounted_at(directory: &Path) -> Result<PathBuf> {
-    let mounts = MountTable::read()?;
-    let mut full = full_name(directory)?;
-    for _ in 0..LINKS_MAX {
-        if mounts.has_zone_at(&full) {
-            return Ok(full);
-        }
-        let Ok(target) = fs::read_link(&full) else {
-            break;
-        };
-        full = full_name(&full.with_file_name(target))?;
-    }
-    Err(Error::not_found(
-        "no zone is mounted there; `findmnt --source nexus` lists the mounted zones",
-    )
-    .with("directory", full.display()))
-}
-
-/// Makes a path absolute and resolves its parent. The last component is not accessed, because the
-/// mount may not respond, so the result may still be a symbolic link.
-fn full_name(directory: &Path) -> Result<PathBuf> {
-    let full = std::path::absolute(directory)
-        .map_err(|error| io_error("there is no such directory", &error))?;
-    let above = full.parent().and_then(|above| above.canonicalize().ok());
-    Ok(match (above, full.file_name()) {
-        (Some(above), Some(name)) => above.join(name),
-        _ => full,
-    })
 }
 
 fn unmount(directory: &Path, lazy: bool) -> Result<()> {
