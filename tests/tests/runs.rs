@@ -7,6 +7,7 @@ use std::process::Command;
 use nexus_tests::{binary, sh};
 use tempfile::TempDir;
 
+mod access_lists;
 mod agent_state;
 mod agents;
 mod borders;

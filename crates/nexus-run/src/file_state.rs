@@ -25,8 +25,8 @@ pub(crate) struct FileState {
     /// The access time that a command set, for anything but a file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accessed: Option<i64>,
-    /// `None` if the entry [is new](Self::inherits_access_lists). Only those of a directory have entries, because
-    /// a file's list is stored with its content.
+    /// `None` if they are not known, as in the journals of earlier releases. A keep then leaves the lists that the
+    /// path has or inherits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) access_lists: Option<Box<AccessLists>>,
 }
@@ -113,10 +113,19 @@ impl FileState {
         }
     }
 
-    /// Returns whether the run has created the entry, which then gets the default list of its directory. One that is
-    /// moved or restored does not.
-    pub(crate) fn inherits_access_lists(&self) -> bool {
-        self.access_lists.is_none()
+    pub(crate) fn has_access_list(&self) -> bool {
+        let lists = self.access_lists.as_ref();
+        lists.is_some_and(|it| !it.access.is_empty())
+    }
+
+    /// Returns whether the access control lists are equal, as far as they are known.
+    pub(crate) fn has_lists_of(&self, other: &Self) -> bool {
+        let both = self.access_lists.as_ref().zip(other.access_lists.as_ref());
+        both.is_none_or(|(own, other)| own == other)
+    }
+
+    pub(crate) fn has_permissions_of(&self, other: &Self) -> bool {
+        self.mode == other.mode && self.has_lists_of(other)
     }
 
     pub(crate) fn is_directory(&self) -> bool {

@@ -70,9 +70,8 @@ impl Contents {
         let (Some(a), Some(b)) = (a, b) else {
             return Ok(a.is_none() && b.is_none());
         };
-        let lists = a.access_lists.as_ref().zip(b.access_lists.as_ref());
-        Ok((a.mode, a.uid, a.gid) == (b.mode, b.uid, b.gid)
-            && lists.is_none_or(|(a, b)| a == b)
+        Ok((a.uid, a.gid) == (b.uid, b.gid)
+            && a.has_permissions_of(b)
             && self.have_same_body(path, a, b)?)
     }
 

@@ -21,6 +21,7 @@ use crate::run::{Keep, Run, Selection};
 use crate::stage::Change;
 
 pub(crate) mod file_groups;
+mod in_mounts;
 mod picking;
 mod plan;
 mod references;
@@ -197,9 +198,14 @@ impl Run {
         if !outcome.applied {
             return Ok(outcome);
         }
+        if outcome.files == 0 {
+            // As in a summary, an empty directory then counts as a file.
+            outcome.files = self.summarize(plan.steps.iter().cloned())?.files;
+        }
         let mut leaving = wishes.settle(&left, &mut outcome);
         // A branch is a copy of the work, so the run can go on from where it is.
         leaving.retain(|_| !options.branch);
+        outcome.notes.extend(self.warn_of_roles(&plan.steps)?);
         if options.dry_run {
             outcome.lines = self.summarize(plan.steps.into_iter())?.lines;
         } else if !leaving.is_empty() || !plan.steps.is_empty() {
@@ -210,7 +216,13 @@ impl Run {
             );
             let sources = self.written_sources(plan.steps.iter(), self.state.begun)?;
             self.mark("before keeping")?;
-            self.take(plan.steps, |steps| Record::Keeping { steps })?;
+            let refused = self.take(plan.steps, |steps| Record::Keeping { steps })?;
+            outcome.notes.extend(self.note_refused(&refused));
+            if !refused.is_empty() {
+                // An undo must not create these directories again if they are removed by other means.
+                let steps = refused.iter().map(Change::reversed).collect();
+                self.record(Record::Keeping { steps })?;
+            }
             times::renew(&sources);
             let paths = leaving.into_iter().map(AnyPath).collect();
             self.record_durably(Record::Kept {
@@ -265,12 +277,13 @@ impl Run {
             ..Policy::default()
         };
         let plan = self.plan(pending, &policy)?;
-        let outcome = self.outcome(&plan, on_conflict);
+        let mut outcome = self.outcome(&plan, on_conflict);
         if outcome.applied {
             let replaced = plan.steps.iter().filter(|step| step.from.is_some());
             let sources = self.written_sources(replaced, i64::MIN)?;
             self.mark("before undoing")?;
-            self.take(plan.steps, |steps| Record::Undoing { steps })?;
+            let refused = self.take(plan.steps, |steps| Record::Undoing { steps })?;
+            outcome.notes.extend(self.note_refused(&refused));
             times::renew(&sources);
             self.record_durably(Record::Undone)?;
         }
@@ -369,7 +382,7 @@ impl Run {
         &mut self,
         mut steps: Vec<Change>,
         record: impl FnOnce(Vec<Change>) -> Record,
-    ) -> Result<()> {
+    ) -> Result<Vec<Change>> {
         let merged = steps.iter().filter_map(|step| step.to.as_ref()?.content());
         // A command's writes were made durable when it ended.
         let is_flushed = self.state.entered.is_none();

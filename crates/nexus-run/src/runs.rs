@@ -10,7 +10,6 @@ use nexus_kernel::{Error, Kind, Result};
 use serde::Serialize;
 
 use crate::failure::Context;
-use crate::files::access_lists;
 use crate::journal::{self, FORMAT, Fork, Journal, Record, STAGED_FORMAT};
 use crate::paths::{Places, readable};
 use crate::requests::{Reply, Request};
@@ -188,8 +187,6 @@ impl Runs {
         // Whoever finds the folder waits for this lock, and so never opens a half-created run.
         let creating = File::open(runs).could_not(verb, runs)?;
         creating.lock().could_not(verb, runs)?;
-        // Stored contents would inherit this list, and pass it on to the files that are kept.
-        let _ = rustix::fs::fremovexattr(&creating, access_lists::DEFAULT);
         self.check_free(name)?;
         DirBuilder::new()
             .mode(0o700)

@@ -131,6 +131,9 @@ impl Change {
                     ..
                 },
             ) => Some(format!("link to {}", readable(target))),
+            (Some(from), to) if !from.has_lists_of(to) => {
+                Some(format!("access control list changed, mode {:o}", to.mode))
+            }
             (Some(from), to) if from.mode != to.mode => {
                 Some(format!("mode {:o} to {:o}", from.mode, to.mode))
             }

@@ -35,6 +35,7 @@ mod nodes;
 mod prefetching;
 mod repositories;
 mod requests;
+mod successors;
 pub(crate) mod watcher;
 
 pub(crate) use filesystem::ViewFilesystem;
@@ -71,6 +72,7 @@ pub(crate) struct View {
     uses: prefetching::Uses,
     /// The contents that no point refers to, which can be written in place.
     fresh: HashSet<Content>,
+    successors: successors::Successors,
     /// A cache of recently used open files.
     open: HashMap<Ino, Arc<File>>,
     /// The directories that are being listed.
@@ -157,6 +159,7 @@ impl View {
             repositories: Repositories::default(),
             uses: prefetching::Uses::default(),
             fresh: HashSet::new(),
+            successors: successors::Successors::default(),
             open: HashMap::new(),
             listings: HashMap::new(),
             outdated: Vec::new(),

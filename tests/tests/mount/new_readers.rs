@@ -1,8 +1,9 @@
 //! Checks that no program in a mount shows a restricted file to more people unnoticed.
 
 use nexus_tests::{Home, Node, Process, WAIT_MAX, binary, sh};
+use tempfile::TempDir;
 
-use super::remote::Remote;
+use super::remote::{Remote, eventually};
 use crate::sharing::{key, ok};
 
 /// Starts a node on which only administrators can read `/hr`.
@@ -76,26 +77,71 @@ fn a_desktops_trash_gets_no_restricted_file() {
     mounted.unmount();
 }
 
+/// Runs a script in a mount, with `$nexus`, and with the runs in a folder of their own.
+fn with_runs(mounted: &Remote, runs: &TempDir, script: &str) -> String {
+    let script = format!(
+        r#"export HOME={0} XDG_DATA_HOME={0}/data XDG_CONFIG_HOME={0}/config; nexus={1}; unset NEXUS_RUN
+        refused() {{ if "$@" 2>&1; then exit 1; fi; }}
+        {script}"#,
+        runs.path().display(),
+        binary("nexus").display()
+    );
+    sh(mounted.root(), &script)
+}
+
+#[test]
+fn a_local_run_does_not_open_a_restricted_directory_by_removing_it() {
+    let home = Home::new();
+    let node = with_restricted_files(&home);
+    let (mounted, runs) = (Remote::mount(node.cli()), TempDir::new().unwrap());
+    let (admin, bob) = (node.cli(), node.cli_with(&key(&node, "bob")));
+    ok(&admin, "restrict /hr/old");
+    let script = "$nexus run --name r -- rm -r hr; $nexus run keep r; find hr; $nexus run undo r";
+    let said = with_runs(&mounted, &runs, script);
+    assert!(
+        said.contains("hr/old was emptied but stays (and 1 more)"),
+        "{said}"
+    );
+    assert!(said.contains("\nhr\nhr/old\n"), "{said}");
+    assert!(said.contains("moved or removed hr in a mount"), "{said}");
+    assert_eq!(ok(&admin, "cat /hr/old/c"), "salaries");
+    assert_eq!(ok(&bob, "ls /"), "open/");
+
+    with_runs(
+        &mounted,
+        &runs,
+        "$nexus run --name s -- touch hr/new; $nexus run keep r",
+    );
+    ok(&admin, "rm -r /hr");
+    eventually("it is gone", || !mounted.path("hr").exists());
+    let script = "refused $nexus run undo r; $nexus run undo r --skip-conflicts || :; refused $nexus run keep s";
+    let said = with_runs(&mounted, &runs, script);
+    assert!(
+        said.contains("hr/new: its directory was removed from a mount"),
+        "{said}"
+    );
+    assert_eq!(ok(&admin, "ls /"), "open/");
+    mounted.unmount();
+}
+
 #[test]
 fn a_local_run_does_not_open_a_restricted_directory_by_renaming_it() {
     let home = Home::new();
     let node = with_restricted_files(&home);
-    let (mounted, runs) = (Remote::mount(node.cli()), tempfile::tempdir().unwrap());
-    let script = format!(
-        r#"export HOME={0} XDG_DATA_HOME={0}/data XDG_CONFIG_HOME={0}/config; nexus={1}; unset NEXUS_RUN
-        refused() {{ if "$@" 2>&1; then exit 1; fi; }}
-        refused $nexus run --in-place -- mv hr staff
+    let (mounted, runs) = (Remote::mount(node.cli()), TempDir::new().unwrap());
+    let script = "refused $nexus run --in-place -- mv hr staff
         refused $nexus run --name staged -- mv hr staff
-        $nexus run exec staged -- sh -c 'mv hr/a hr/e; mkdir made; mv made new'; $nexus run keep staged"#,
-        runs.path().display(),
-        binary("nexus").display()
-    );
-    let said = sh(mounted.root(), &script);
+        $nexus run exec staged -- sh -c 'mv hr/a hr/e; mkdir made; mv made new'; $nexus run keep staged";
+    let said = with_runs(&mounted, &runs, script);
     assert!(said.contains("hr was not renamed"), "{said}");
     assert!(said.contains("a run in place cannot work in a mount"));
     let bob = node.cli_with(&key(&node, "bob"));
     assert_eq!(ok(&bob, "ls /"), "new/\nopen/");
     assert_eq!(ok(&node.cli(), "cat /hr/e"), "salaries");
+    assert!(!said.contains("cannot check roles"), "{said}");
+    let script = "$nexus run --name out -- mv hr/b open; $nexus run keep out --dry-run";
+    let said = with_runs(&mounted, &runs, script);
+    assert!(said.contains("moved or removed hr/b in a mount"), "{said}");
     mounted.unmount();
 }
 

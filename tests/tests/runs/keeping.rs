@@ -192,3 +192,12 @@ fn a_build_made_meanwhile_is_older_than_a_kept_source_and_than_its_undo() {
         build; nexus run undo r; same "$(find . -type f -newer built | sort | xargs)" "./dir/a ./text""#,
     );
 }
+
+#[test]
+fn a_keep_of_only_directories_says_so() {
+    for flag in ["", "--in-place"] {
+        Desk::with("").sh(&format!(
+            r#"nexus run {flag} --name r -- mkdir -p new/empty; has "$(nexus run keep r)" "kept 1 file""#
+        ));
+    }
+}

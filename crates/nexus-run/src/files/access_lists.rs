@@ -1,45 +1,87 @@
-//! Reads and sets POSIX access control lists. With a list, the group bits of a mode are the most that any of its
-//! entries grants, so an entry that is created again with the mode alone would give its group that access.
+//! Reads, inherits and sets POSIX access control lists (see `acl(5)`). With a list, the group bits of a mode are the
+//! most that any of its entries grants, so an entry that is created again with the mode alone would give its group
+//! that access.
 
-use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use rustix::fs::{XattrFlags, fgetxattr, fremovexattr, fsetxattr, lgetxattr};
+use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, lgetxattr};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 use super::real;
 
 pub(crate) const ACCESS: &str = "system.posix_acl_access";
-pub(crate) const DEFAULT: &str = "system.posix_acl_default";
+const DEFAULT: &str = "system.posix_acl_default";
 
-/// The lists of a directory, as the kernel encodes them. A list that it lacks is empty.
+/// The kernel encodes a list as a version, and then entries of a tag, permission bits and an id, in little endian.
+const VERSION_BYTES: usize = 4;
+const ENTRY_BYTES: usize = 8;
+/// The offset of the permission bits in an entry.
+const BITS: usize = 2;
+/// The tags of the entries that a mode repeats.
+const OWNER: u8 = 0x01;
+const GROUP: u8 = 0x04;
+const MASK: u8 = 0x10;
+const OTHERS: u8 = 0x20;
+
+/// The lists of a file or directory, as the kernel encodes them. A list that it lacks is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub(crate) struct AccessLists {
+    /// The list as it would be after `chmod 700`, so that it does not change with the mode.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) access: Vec<u8>,
-    /// The list that new entries inherit.
+    /// The list that the new entries of a directory inherit.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) default: Vec<u8>,
 }
 
 impl AccessLists {
-    /// Returns the lists of a real directory.
-    pub(crate) fn of(directory: &Path) -> Box<Self> {
-        let list = |name: &str| read(|into| lgetxattr(directory, name, into)).unwrap_or_default();
-        let [access, default] = [ACCESS, DEFAULT].map(list);
-        Box::new(Self { access, default })
+    /// Returns the lists of a real file or directory.
+    pub(crate) fn of(path: &Path, is_directory: bool) -> Self {
+        Self {
+            access: without_mode(read(path, ACCESS)),
+            default: match is_directory {
+                true => read(path, DEFAULT),
+                false => Vec::new(),
+            },
+        }
     }
 
-    /// Replaces the lists of a real directory.
-    pub(crate) fn set_on(&self, directory: &Path) -> io::Result<()> {
-        if *Self::of(directory) == *self {
-            return Ok(());
+    /// Returns the mode and the lists that an entry gets if it is created with `mode` in a directory with these lists.
+    pub(crate) fn inherited(&self, is_directory: bool, mode: u32, umask: u32) -> (u32, Self) {
+        if self.default.is_empty() {
+            return (mode & !umask, Self::default());
         }
-        let opened = real::open(directory)?;
-        for (name, list) in [(ACCESS, &self.access), (DEFAULT, &self.default)] {
+        let bits = |tag: u8| {
+            let mut entries = self.default.get(VERSION_BYTES..)?.chunks_exact(ENTRY_BYTES);
+            entries
+                .find(|it| it[0] == tag)
+                .map(|it| u32::from(it[BITS]))
+        };
+        let classes = [bits(OWNER), bits(MASK).or(bits(GROUP)), bits(OTHERS)];
+        let [owner, group, others] = classes.map(Option::unwrap_or_default);
+        let mut lists = Self::default();
+        // A list without a mask says no more than a mode.
+        if bits(MASK).is_some() {
+            lists.access = without_mode(self.default.clone());
+        }
+        if is_directory {
+            lists.default.clone_from(&self.default);
+        }
+        (mode & (0o7000 | owner << 6 | group << 3 | others), lists)
+    }
+
+    /// Replaces the lists of a real file or directory, whose mode must be set afterwards.
+    pub(crate) fn set_on(&self, path: &Path, is_directory: bool) -> io::Result<()> {
+        let found = Self::of(path, is_directory);
+        let lists = [
+            (ACCESS, &found.access, &self.access),
+            (DEFAULT, &found.default, &self.default),
+        ];
+        for (name, _, list) in lists.into_iter().filter(|(_, old, new)| old != new) {
+            let opened = real::open(path)?;
             let set = match list.is_empty() {
                 true => fremovexattr(&opened, name),
                 false => fsetxattr(&opened, name, list, XattrFlags::empty()),
@@ -54,15 +96,24 @@ impl AccessLists {
     }
 }
 
-/// Returns the list of a file, if it has one.
-pub(crate) fn of_file(file: &File) -> Option<Vec<u8>> {
-    read(|into| fgetxattr(file, ACCESS, into))
+fn without_mode(mut list: Vec<u8>) -> Vec<u8> {
+    let entries = list.get_mut(VERSION_BYTES..).unwrap_or_default();
+    for entry in entries.chunks_exact_mut(ENTRY_BYTES) {
+        match entry[0] {
+            OWNER => entry[BITS] = 7,
+            MASK | OTHERS => entry[BITS] = 0,
+            _ => {}
+        }
+    }
+    list
 }
 
-fn read(get: impl Fn(&mut [u8]) -> rustix::io::Result<usize>) -> Option<Vec<u8>> {
-    // Most entries have none, which an empty buffer shows.
-    get(&mut []).ok()?;
+fn read(path: &Path, name: &str) -> Vec<u8> {
+    // Most entries have no list, which an empty buffer shows.
+    if lgetxattr(path, name, &mut [0_u8; 0]).is_err() {
+        return Vec::new();
+    }
     let mut buffer = vec![0; 64 << 10];
-    let size = get(&mut buffer).ok()?;
-    Some(buffer[..size].to_vec())
+    let size = lgetxattr(path, name, &mut buffer[..]).unwrap_or(0);
+    buffer[..size].to_vec()
 }

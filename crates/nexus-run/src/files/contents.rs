@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use rustix::fs::{SeekFrom, XattrFlags, fgetxattr, flistxattr, fsetxattr, seek};
 use rustix::io::Errno;
 
-use super::access_lists::{self, ACCESS};
 use crate::file_state::{self, Content};
 
 /// The largest number of files that are flushed individually. For more files, `syncfs` is faster,
@@ -220,8 +219,7 @@ fn open_quietly(options: &mut fs::OpenOptions, path: &Path) -> io::Result<File> 
     }
 }
 
-/// Copies the data, holes, times, `user.*` extended attributes and access control list of a newly
-/// opened file. The copy keeps its own mode.
+/// Copies the data, holes, times and `user.*` extended attributes of a newly opened file.
 pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
     let found = from.metadata()?;
     if found.blocks() * 512 < found.len() {
@@ -232,13 +230,6 @@ pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
         io::copy(&mut from, to)?;
     }
     copy_extended_attributes(from, to, |name| name.starts_with(b"user."));
-    // Without the list, the mode would give the file's group what the list gives to anybody.
-    if let Some(list) = access_lists::of_file(from) {
-        let own = to.metadata()?.permissions();
-        // Like the other attributes, it is skipped on a filesystem that has none.
-        let _ = fsetxattr(&*to, ACCESS, &list, XattrFlags::empty());
-        to.set_permissions(own)?;
-    }
     to.set_times(
         FileTimes::new()
             .set_modified(found.modified()?)

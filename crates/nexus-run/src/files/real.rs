@@ -119,10 +119,8 @@ pub(crate) fn state_of(path: &Path, found: &Metadata) -> io::Result<FileState> {
         gid: found.gid(),
         modified: modified(found),
         accessed: None,
-        access_lists: Some(match found.is_dir() {
-            true => AccessLists::of(path),
-            false => Box::default(),
-        }),
+        access_lists: (found.is_file() || found.is_dir())
+            .then(|| AccessLists::of(path, found.is_dir()).into()),
     })
 }
 

@@ -21,7 +21,7 @@ use super::manifest::{Item, Manifest, Saved, Stat};
 use super::scan::{Found, Scan};
 use crate::failure::Context;
 use crate::file_state::{self, Content, FileState};
-use crate::files::access_lists::{self, AccessLists};
+use crate::files::access_lists::AccessLists;
 use crate::files::contents::Contents;
 use crate::files::{have_same_bytes, real};
 use crate::paths::Places;
@@ -278,20 +278,19 @@ impl Baseline {
             _ if !found.is_wanted => return Ok(Saved::Nothing),
             FileType::RegularFile => {}
             FileType::Symlink => return fs::read_link(path).map(Saved::Link),
-            FileType::Directory => return Ok(Saved::Directory(AccessLists::of(path))),
+            FileType::Directory => return Ok(Saved::Directory(AccessLists::of(path, true).into())),
             _ => return Ok(Saved::Plain),
         }
         let is_database = sqlite::is_database(path, size);
+        let list = AccessLists::of(path, false).access.into();
         if let Some(copy) = old
             .filter(|it| it.stat.size == size)
             .and_then(Item::content)
             && !is_database
             && let Ok(earlier) = self.copies.open(copy)
-            && let file = real::open(path)?
-            && [&earlier, &file].map(access_lists::of_file) == [None, None]
-            && have_same_bytes(earlier, file)?
+            && have_same_bytes(earlier, real::open(path)?)?
         {
-            return Ok(Saved::File(copy));
+            return Ok(Saved::File(copy, list));
         }
         let Some(room) = self.room.checked_sub(size) else {
             return Ok(Saved::Nothing);
@@ -301,7 +300,7 @@ impl Baseline {
             true => self.copy_database(path)?,
             false => self.copies.copy(&real::open(path)?)?,
         };
-        Ok(Saved::File(copy))
+        Ok(Saved::File(copy, list))
     }
 
     /// Copies a database as one file, with its logs applied.

@@ -15,7 +15,7 @@ use crate::file_state::{self, Content};
 use crate::files::access_lists::AccessLists;
 use crate::paths::parent;
 
-const HEADER: &[u8] = b"nexus baseline 1\n";
+const HEADER: &[u8] = b"nexus baseline 2\n";
 
 /// A fingerprint of a path. Unlike a `Stamp`, it has the ctime, which no program can set back.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -75,7 +75,8 @@ pub(super) enum Saved {
     Plain,
     /// A log of an SQLite database. The copy of the database has it applied.
     Log,
-    File(Content),
+    /// The copy of a file, and its access control list.
+    File(Content, Box<[u8]>),
     Link(PathBuf),
     Directory(Box<AccessLists>),
 }
@@ -89,7 +90,7 @@ pub(super) struct Item {
 impl Item {
     pub(super) fn content(&self) -> Option<Content> {
         match self.saved {
-            Saved::File(content) => Some(content),
+            Saved::File(content, _) => Some(content),
             _ => None,
         }
     }
@@ -193,9 +194,10 @@ impl Writer {
             Saved::Nothing => self.number(0),
             Saved::Plain => self.number(1),
             Saved::Log => self.number(2),
-            Saved::File(content) => {
+            Saved::File(content, list) => {
                 self.number(3);
                 self.number(*content);
+                self.text(OsStr::from_bytes(list));
             }
             Saved::Link(target) => {
                 self.number(4);
@@ -240,7 +242,7 @@ impl Reader<'_> {
             0 => Saved::Nothing,
             1 => Saved::Plain,
             2 => Saved::Log,
-            3 => Saved::File(self.number()?),
+            3 => Saved::File(self.number()?, self.text()?.into_vec().into()),
             4 => Saved::Link(self.text()?.into()),
             5 => Saved::Directory(Box::new(AccessLists {
                 access: self.text()?.into_vec(),

@@ -16,6 +16,7 @@ use super::moves::moves;
 use super::scan::any_below;
 use crate::failure::Context;
 use crate::file_state::{self, Body, FileState, Stamp, is_directory};
+use crate::files::access_lists::AccessLists;
 use crate::files::real;
 use crate::git::layout::{Pin, Repository};
 use crate::journal::{Action, Process, Record};
@@ -156,7 +157,7 @@ impl<'a> Recorder<'a> {
         };
         let body = match (saved, stat.kind()) {
             (Saved::Log, _) => return Ok(None),
-            (Saved::File(copy), _) => {
+            (Saved::File(copy, _), _) => {
                 Body::Staged(self.run.contents.link(&self.baseline.copies.path(*copy))?)
             }
             (Saved::Link(target), _) => Body::Link(target.clone()),
@@ -178,7 +179,10 @@ impl<'a> Recorder<'a> {
             accessed: None,
             access_lists: match saved {
                 Saved::Directory(lists) => Some(lists.clone()),
-                Saved::File(_) => Some(Box::default()),
+                Saved::File(_, list) => Some(Box::new(AccessLists {
+                    access: list.to_vec(),
+                    ..AccessLists::default()
+                })),
                 _ => None,
             },
         }))
@@ -291,6 +295,9 @@ fn action(update: &Update) -> Action {
         (None, Some(new)) if new.stat.is_directory() => Action::Mkdir,
         (None, Some(_)) => Action::Create,
         (Some(old), Some(new)) if old.saved == new.saved && new.is_protected() => Action::Chmod,
+        (Some(old), Some(new)) if old.content().is_some() && old.content() == new.content() => {
+            Action::Chmod
+        }
         _ => Action::Write,
     }
 }

@@ -9,6 +9,7 @@ use nexus_kernel::Result;
 use nexus_text::{LINE_STEPS_MAX, LineCodec, Merged, merge_file};
 
 use super::file_groups::{group_of, unfit, whole_state};
+use super::in_mounts::may_have_had_roles;
 use super::references::Reference;
 use crate::failure::Context;
 use crate::file_state::{Body, FileState, is_directory};
@@ -25,11 +26,14 @@ const SAME_LINES: &str =
     "the same or neighbouring lines, or related keys, were also changed outside the run";
 pub(super) const STALE: &str =
     "it was changed outside the run, and the run replaced it without reading that change";
+const PERMISSIONS: &str = "its access control list or its mode was also changed outside the run";
 const CAME: &str = "something else with this name was created outside the run";
 const WENT: &str = "it was removed outside the run";
 const CHANGED_AND_REMOVED: &str = "it was changed outside the run, and would be removed";
 const NOT_EMPTY: &str = "it is a directory with files that the run did not see";
 const NO_DIRECTORY: &str = "its parent is not a directory outside the run";
+const NO_ROLES: &str = "its directory was removed from a mount, and a new one would lack its roles; \
+                        restore or create that directory first";
 
 pub(super) struct PendingChange {
     pub(super) change: Change,
@@ -211,7 +215,10 @@ impl Plan {
             if parent(&path) == provided {
                 continue;
             }
-            if provide(steps, parent(&path))
+            if !steps.contains_key(parent(&path)) && may_have_had_roles(parent(&path))? {
+                steps.remove(&path);
+                self.conflicts.push((path, NO_ROLES.into()));
+            } else if provide(steps, parent(&path))
                 .could_not("inspect a directory", parent(&path))?
                 .is_some()
             {
@@ -322,10 +329,12 @@ fn decide(
     })
 }
 
-/// Returns whether an entry has been made private or, if `from` is a real file, executable or the reverse. The entry
-/// may live on under another name, which would have the old mode. Some filesystems make every file executable.
+/// Returns whether an entry has been made private, has another access control list or, if `from` is a real file, has
+/// been made executable or the reverse. The entry may live on under another name, which would have the old permissions.
+/// Some filesystems make every file executable.
 fn has_other_mode(from: &FileState, found: &FileState) -> bool {
     from.mode & !found.mode & 0o044 != 0
+        || !from.has_lists_of(found)
         || from.stamp().is_some() && from.git_mode() != found.git_mode()
 }
 
@@ -344,11 +353,14 @@ fn merge(
             of(to)
         }
     };
-    let listed = if to.access_lists == from.access_lists {
-        found
-    } else {
-        to
-    };
+    // A mode has another meaning beside another list, so the two cannot come from different sides.
+    let pairs = [(from, found), (from, to), (found, to)];
+    if pairs.iter().all(|(a, b)| !a.has_permissions_of(b))
+        && pairs.iter().any(|(a, b)| !a.has_lists_of(b))
+    {
+        return Ok(Decision::Conflict(PERMISSIONS));
+    }
+    let listed = if from.has_lists_of(to) { found } else { to };
     let with = |body| FileState {
         access_lists: listed.access_lists.clone(),
         mode: pick(|thing| thing.mode),

@@ -456,6 +456,7 @@ impl Run {
                 dropped,
             })
         });
+        let taken = taken.and_then(|refused| super::steps::require_all(&refused));
         if taken.is_err() {
             if self.is_live {
                 self.abandon_restoring()?;

@@ -295,6 +295,7 @@ impl Run {
         self.back_up(&mut plan.steps)?;
         steps::clear_drafts(&name, &plan.steps);
         steps::take(&name, &self.contents, &plan.steps)
+            .and_then(|refused| steps::require_all(&refused))
             .inspect_err(|_| steps::clear_drafts(&name, &plan.steps))?;
         saving.done.extend(plan.steps);
         saving.refused.extend(plan.conflicts);

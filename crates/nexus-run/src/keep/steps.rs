@@ -19,8 +19,9 @@ use rustix::io::Errno;
 
 use crate::failure::Context;
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
+use crate::files::access_lists::ACCESS;
 use crate::files::contents::{self, Contents, SINGLE_FLUSHES_MAX};
-use crate::files::{access_lists, real};
+use crate::files::real;
 use crate::paths::parent;
 use crate::stage::Change;
 use crate::{git, sqlite};
@@ -39,7 +40,8 @@ pub(super) fn clear_drafts(run: &str, steps: &[Change]) {
     }
 }
 
-pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<()> {
+/// Returns the removals that were refused because a directory is restricted or a mount point, or contains such a one.
+pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<Vec<Change>> {
     let mut writer = Writer {
         contents,
         flushes_singly: steps.len() <= SINGLE_FLUSHES_MAX,
@@ -68,8 +70,11 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
     let is_in_the_way =
         |step: &&Change| step.path.ancestors().any(|above| replaced.contains(above));
     for step in steps.iter().rev().filter(is_in_the_way) {
-        writer.remove(step)?;
+        writer
+            .remove(step)?
+            .could_not("remove a file", &step.path)?;
     }
+    let mut refused = Vec::<Change>::new();
     for turn in [Turn::Foundations, Turn::Files, Turn::GitState] {
         let is_due = |step: &Change| Turn::of(step) == turn;
         let puts = steps.iter().zip(&drafts);
@@ -85,7 +90,15 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
             .rev()
             .filter(|step| step.to.is_none() && !is_in_the_way(step) && is_due(step))
         {
-            writer.remove(step)?;
+            match writer.remove(step)? {
+                Err(Errno::BUSY) if is_directory(step.from.as_ref()) => refused.push(step.clone()),
+                Err(Errno::NOTEMPTY)
+                    if refused.iter().any(|it| it.path.starts_with(&step.path)) =>
+                {
+                    refused.push(step.clone());
+                }
+                removed => removed.could_not("remove a file", &step.path)?,
+            }
         }
     }
     // Open the directories before their final modes may forbid it, and flush them after the modes
@@ -96,7 +109,14 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
             close(step, to).could_not("change a directory's permissions", &step.path)?;
         }
     }
-    writer.flush(changed)
+    writer.flush(changed).map(|()| refused)
+}
+
+/// Fails if [`take`] has left a directory.
+pub(super) fn require_all(refused: &[Change]) -> Result<()> {
+    refused.first().map_or(Ok(()), |step| {
+        Err(Errno::BUSY).could_not("remove a directory", &step.path)
+    })
 }
 
 /// When a step is taken. Git keeps working after a crash, because no ref or index names a missing
@@ -178,18 +198,17 @@ impl Writer<'_> {
                 let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
                 let mut file =
                     fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
-                if !thing.inherits_access_lists() {
-                    // Mostly there is no list to remove.
-                    let _ = fs::fremovexattr(&file, access_lists::ACCESS);
-                }
                 contents::copy(&contents.open(content)?, &mut file)?;
-                if step.from.as_ref().is_some_and(FileState::is_file) {
-                    // A replaced file keeps its security labels, and its access control list or the lack of one.
-                    let _ = fs::fremovexattr(&file, access_lists::ACCESS);
-                    let stays = |name: &[u8]| name != b"security.capability";
-                    real::open(&step.path)
-                        .iter()
-                        .for_each(|old| contents::copy_extended_attributes(old, &file, stays));
+                let replaced = step.from.as_ref().filter(|it| it.is_file());
+                if let Some(old) = replaced.and_then(|_| real::open(&step.path).ok()) {
+                    // A replaced file keeps its security labels.
+                    let stays =
+                        |name: &[u8]| name != b"security.capability" && name != ACCESS.as_bytes();
+                    contents::copy_extended_attributes(&old, &file, stays);
+                }
+                let mut states = [thing].into_iter().chain(replaced);
+                if let Some(lists) = states.find_map(|it| it.access_lists.as_ref()) {
+                    lists.set_on(&draft, false)?;
                 }
                 give(here, draft_name.as_ref(), thing)?;
                 fs::fchmod(&file, mode)?;
@@ -229,8 +248,9 @@ impl Writer<'_> {
         }
     }
 
-    fn remove(&mut self, Change { path, from, .. }: &Change) -> Result<()> {
-        let Some(from) = from else { return Ok(()) };
+    /// Returns the result of the removal itself inside that of its preparation.
+    fn remove(&mut self, Change { path, from, .. }: &Change) -> Result<rustix::io::Result<()>> {
+        let Some(from) = from else { return Ok(Ok(())) };
         check_unchanged(path, Some(from))?;
         let flags = if from.is_directory() {
             AtFlags::REMOVEDIR
@@ -239,7 +259,7 @@ impl Writer<'_> {
         };
         self.directories.remove(path);
         let [here, _] = self.beside([path; 2]).could_not("remove a file", path)?;
-        fs::unlinkat(here, name(path), flags).could_not("remove a file", path)
+        Ok(fs::unlinkat(here, name(path), flags))
     }
 
     /// Opens the directories to flush: all of them, or one per filesystem if `syncfs` is used.
@@ -311,7 +331,7 @@ fn close(step: &Change, to: &FileState) -> io::Result<()> {
         .filter(|_| is_new)
         .map_or(0, |made| made.mode() & 0o2000);
     if let Some(lists) = &to.access_lists {
-        lists.set_on(path)?;
+        lists.set_on(path, true)?;
     }
     give(&real::handle(parent(path))?, name(path), to)?;
     set_mode(path, to.mode | inherited)

@@ -13,6 +13,7 @@ use nexus_fuse_engine::MountTable;
 use super::nodes::Ino;
 use super::{Cached, Done, REFUSALS_MAX, RequiredAccess, View};
 use crate::file_state::{self, Body, FileState, Stamp};
+use crate::files::access_lists::AccessLists;
 use crate::files::real;
 use crate::journal::{Action, Record};
 use crate::paths::{AnyPath, moved};
@@ -45,7 +46,7 @@ enum Bytes {
 impl View {
     /// Returns the update that puts `now` at a path. The first change records the real file's
     /// state. When a real text file is replaced, a copy is saved as the merge base.
-    fn set(&mut self, path: &Path, now: Option<FileState>, bytes: Bytes) -> io::Result<Set> {
+    fn set(&mut self, path: &Path, mut now: Option<FileState>, bytes: Bytes) -> io::Result<Set> {
         let mut entry = match self.run.state.stage.get(path) {
             Some(entry) => entry.clone(),
             None => match self.real(path)? {
@@ -66,6 +67,7 @@ impl View {
                 copy: self.run.contents.save(path, before)?,
             };
         }
+        self.successors.pass_on(path, &entry, now.as_mut());
         (entry.now, entry.placeholder) = (now, false);
         Ok(Set::new(path, entry))
     }
@@ -183,7 +185,7 @@ impl View {
         directory: Ino,
         name: &OsStr,
         new: &New,
-        mode: u32,
+        [mode, umask]: [u32; 2],
         by: Owner,
     ) -> Done<Cached<FileAttr>> {
         let path = self.free_name(directory, name)?;
@@ -197,20 +199,26 @@ impl View {
             New::File => {
                 let (content, file) = self.run.contents.create()?;
                 self.fresh.insert(content);
+                self.successors.note_creation(content);
                 (Body::Staged(content), Some(file), Action::Create)
             }
             New::Other(Body::Directory) => (Body::Directory, None, Action::Mkdir),
             New::Other(link @ Body::Link(_)) => (link.clone(), None, Action::Symlink),
             New::Other(body) => (body.clone(), None, Action::Create),
         };
+        let is_plain = matches!(body, Body::Staged(_) | Body::Directory);
+        let (mode, lists) = match (&body, above.access_lists.unwrap_or_default()) {
+            (Body::Link(_), _) => (mode, AccessLists::default()),
+            (_, above) => above.inherited(body == Body::Directory, mode & 0o7777, umask),
+        };
         let mut thing = FileState {
             body,
-            mode: mode & 0o7777,
+            mode,
             uid: by.uid,
             gid: by.gid,
             modified: clock::now(),
             accessed: None,
-            access_lists: None,
+            access_lists: is_plain.then(|| lists.into()),
         };
         if above.mode & libc::S_ISGID != 0 {
             thing.gid = above.gid;
@@ -220,7 +228,6 @@ impl View {
                 0
             };
         }
-        let is_plain = thing.is_file() || thing.is_directory();
         let mut set = self.set(&path, Some(thing), Bytes::Discarded)?;
         if let Some(entry) = set.1.as_mut().filter(|it| is_plain && it.before.is_none()) {
             entry.placeholder = self.is_called_by_sandbox();

@@ -142,14 +142,16 @@ impl ViewFilesystem {
         request: &Request,
         at: (INodeNo, &OsStr),
         new: &New,
-        mode: u32,
+        mode_and_umask: [u32; 2],
         by: Owner,
         reply: ReplyEntry,
     ) {
         let _serving = self.poller.serving();
         entry(
             reply,
-            self.serve(request, |view| view.make(at.0, at.1, new, mode, by)),
+            self.serve(request, |view| {
+                view.make(at.0, at.1, new, mode_and_umask, by)
+            }),
         );
     }
 
@@ -205,6 +207,7 @@ const NOTHING: FileAttr = FileAttr {
 impl Filesystem for ViewFilesystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         let wanted = InitFlags::FUSE_DO_READDIRPLUS
+            | InitFlags::FUSE_DONT_MASK
             | InitFlags::FUSE_PARALLEL_DIROPS
             | InitFlags::FUSE_CACHE_SYMLINKS
             | InitFlags::FUSE_AUTO_INVAL_DATA
@@ -304,7 +307,7 @@ impl Filesystem for ViewFilesystem {
         directory: INodeNo,
         name: &OsStr,
         mode: u32,
-        _umask: u32,
+        umask: u32,
         _device: u32,
         by: Owner,
         reply: ReplyEntry,
@@ -327,7 +330,7 @@ impl Filesystem for ViewFilesystem {
                 (Ok(_), None) => {}
             }
         }
-        self.make(request, (directory, name), &new, mode, by, reply);
+        self.make(request, (directory, name), &new, [mode, umask], by, reply);
     }
 
     fn mkdir(
@@ -336,7 +339,7 @@ impl Filesystem for ViewFilesystem {
         directory: INodeNo,
         name: &OsStr,
         mode: u32,
-        _umask: u32,
+        umask: u32,
         by: Owner,
         reply: ReplyEntry,
     ) {
@@ -344,7 +347,7 @@ impl Filesystem for ViewFilesystem {
             request,
             (directory, name),
             &New::Other(Body::Directory),
-            mode,
+            [mode, umask],
             by,
             reply,
         );
@@ -360,7 +363,7 @@ impl Filesystem for ViewFilesystem {
         reply: ReplyEntry,
     ) {
         let new = New::Other(Body::Link(target.to_owned()));
-        self.make(request, (directory, name), &new, 0o777, by, reply);
+        self.make(request, (directory, name), &new, [0o777, 0], by, reply);
     }
 
     fn link(

@@ -1,0 +1,127 @@
+//! Checks that a keep, a drop and an undo leave POSIX access control lists as the same steps on a disk do.
+
+use super::Desk;
+
+const PROJECT: &str = "mkdir src; seq 9 > src/code; echo mine > src/notes";
+
+/// `acl PATH` lets one other user write to a private file, and `listed PATH` prints its list and its mode.
+/// `inherit PATH` makes that a directory's default list too, `unlist PATH` removes a list, and `lists` prints all.
+const ACL: &str = r#"
+acl() { python3 -c 'import os, struct, sys
+entries = [(1, 6, -1), (2, 6, 1234), (4, 0, -1), (16, 6, -1), (32, 0, -1)]
+if os.path.isdir(sys.argv[1]): entries = [(tag, bits and 7, id) for tag, bits, id in entries]
+os.setxattr(sys.argv[1], "system.posix_acl_access", b"\2\0\0\0" + b"".join(struct.pack("<HHi", *it) for it in entries))' "$1"; }
+listed() { python3 -c 'import os, sys; print(os.getxattr(sys.argv[1], "system.posix_acl_access"), os.stat(sys.argv[1]).st_mode)' "$1"; }
+inherit() { acl "$1"; python3 -c 'import os, sys; os.setxattr(sys.argv[1], "system.posix_acl_default", os.getxattr(sys.argv[1], "system.posix_acl_access"))' "$1"; }
+unlist() { python3 -c 'import os, sys; os.removexattr(sys.argv[1], "system.posix_acl_access")' "$1"; }
+lists() { tree .; find . ! -type l | LC_ALL=C sort | xargs python3 -c 'import os, sys
+for path in sys.argv[1:]: print(path, sorted((it, os.getxattr(path, it).hex()) for it in os.listxattr(path)))'; }
+"#;
+
+#[test]
+fn a_file_keeps_its_access_control_list() {
+    Desk::with(PROJECT).sh(&format!(
+        r#"{ACL} nexus run --in-place -- true; acl src/notes; before=$(listed src/notes)
+        nexus run --name removed -- rm src/notes; nexus run keep removed; nexus run undo removed
+        same "$(listed src/notes)" "$before"
+        nexus run --in-place --name placed -- rm src/notes; nexus run drop placed
+        same "$(listed src/notes)" "$before"
+        nexus run --name moved -- mv src lib; nexus run keep moved
+        same "$(listed lib/notes)" "$before"
+        nexus run --name edited -- sh -c 'echo more >> lib/notes'; unlist lib/notes
+        nexus run keep edited; refused "No data available" listed lib/notes"#
+    ));
+}
+
+#[test]
+fn a_directory_keeps_its_access_control_lists() {
+    Desk::with(PROJECT).sh(&format!(
+        r#"{ACL} both() {{ listed "$1"; python3 -c 'import os, sys; print(os.getxattr(sys.argv[1], "system.posix_acl_default"))' "$1"; }}
+        chmod 770 src; sleep 0.1; nexus run --in-place -- true; inherit src
+        before=$(both src)
+        nexus run --in-place --name gone -- rm -r src; nexus run drop gone; same "$(both src)" "$before"
+        nexus run --in-place --name anew -- sh -c 'rm -r src; mkdir -m 770 src'; nexus run drop anew; same "$(both src)" "$before"
+        mkdir src/plain; python3 -c 'import os; [os.removexattr("src/plain", it) for it in os.listxattr("src/plain")]'
+        nexus run --in-place --name plain -- rmdir src/plain; nexus run drop plain; refused "No data available" listed src/plain
+        nexus run --in-place --name placed -- mv src lib; nexus run drop placed; same "$(both src)" "$before"
+        nexus run undo placed; same "$(both lib)" "$before"
+        nexus run --name moved -- sh -c 'mv lib tmp; touch tmp; mv tmp src'; nexus run keep moved; same "$(both src)" "$before"
+        nexus run undo moved; same "$(both lib)" "$before"
+        nexus run --name removed -- rm -r lib; nexus run keep removed; nexus run undo removed; same "$(both lib)" "$before""#
+    ));
+}
+
+#[test]
+fn only_new_files_inherit_a_default_access_control_list() {
+    Desk::with(PROJECT).sh(&format!(
+        r#"{ACL} inherit .
+        plain() {{ for path; do refused "No data available" listed $path; done; }}
+        nexus run --in-place --name placed -- rm -r src; nexus run drop placed; plain src src/notes
+        nexus run --name moved -- sh -c 'mv src lib; touch new'; nexus run exec moved -- sh -c 'echo more >> lib/code'
+        nexus run keep moved; plain lib lib/notes lib/code; listed new
+        nexus run undo moved; plain src src/notes
+        nexus run --in-place --name added -- sh -c 'echo theirs > mine'; echo more >> mine; unlist mine
+        nexus run drop added --force; nexus run undo added; plain mine"#
+    ));
+}
+
+/// `team` has a default list, `shared` and `other` have lists, and `plain` has their mode without one.
+const MIXED: &str = "mkdir team; for file in shared other plain team/old; do seq 9 > $file; done
+    inherit team; acl shared; acl other; chmod 660 plain; chmod 640 team/old; seq 9 > team/listed";
+
+#[test]
+fn the_lists_are_those_of_the_same_steps_on_a_disk() {
+    let steps = [
+        "umask 077; mkdir -p team/a/b own; touch team/a/b/new own/new; mv team/a/b/new out; touch in; mv in team",
+        "mv team group; touch group/new; mkdir team; touch team/new",
+        "sed -i s/1/one/ shared plain team/old team/listed; chmod +x shared",
+        "mv shared renamed; sed -i s/1/one/ renamed; mv other plain",
+        "mv plain shared; mv other tmp; mv team/old other; mv tmp team/old",
+        "rm shared team/old; echo new > shared; echo new > team/old; rm -r team; mkdir team",
+    ];
+    for steps in steps {
+        Desk::with("").sh(&format!(
+            r#"{ACL} {MIXED}; before=$(lists); steps='{steps}'
+            nexus run --in-place --name placed -- sh -ec "$steps"; after=$(lists)
+            nexus run drop placed; same "$(lists)" "$before"
+            nexus run undo placed; same "$(lists)" "$after"; nexus run drop placed
+            nexus run --name staged -- sh -ec "$steps"; nexus run keep staged; same "$(lists)" "$after"
+            nexus run undo staged; same "$(lists)" "$before""#
+        ));
+    }
+}
+
+/// This is how vim saves a file.
+#[test]
+fn a_new_file_with_the_path_and_mode_of_another_gets_its_list() {
+    Desk::with(PROJECT).sh(&format!(
+        r#"{ACL} acl src/notes; before=$(listed src/notes)
+        nexus run --name r -- sh -ec 'mv src/notes new; mv new new~; echo saved > new; chmod 660 new; rm new~'
+        nexus run keep r; same "$(listed new)" "$before""#
+    ));
+}
+
+#[test]
+fn a_drop_in_place_reverts_a_change_of_a_list_alone() {
+    Desk::with("").sh(&format!(
+        r#"{ACL} {MIXED}; before=$(lists)
+        said=$(nexus run --in-place --name r -- python3 -c 'import os
+name = "system.posix_acl_access"; os.setxattr("plain", name, os.getxattr("shared", name)); os.removexattr("shared", name)' 2>&1)
+        has "$said" "access control list changed"; nexus run drop r; same "$(lists)" "$before""#
+    ));
+}
+
+#[test]
+fn a_list_that_was_changed_meanwhile_is_not_reverted() {
+    for (flag, verb, moved) in [("", "keep", "shared"), ("--in-place", "drop", "new")] {
+        Desk::with("").sh(&format!(
+            r#"{ACL} {MIXED}
+            nexus run {flag} --name moved -- mv shared new; unlist {moved}
+            refused "{moved}: it was changed outside" nexus run {verb} moved
+            nexus run {flag} --name opened -- chmod 750 team; unlist team
+            refused "team: its access control list or its mode" nexus run {verb} opened
+            nexus run {flag} --name edited -- sed -i s/1/one/ other; unlist other
+            nexus run {verb} edited; refused "No data available" listed other"#
+        ));
+    }
+}
