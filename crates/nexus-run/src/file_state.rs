@@ -124,6 +124,11 @@ impl FileState {
         both.is_none_or(|(own, other)| own == other)
     }
 
+    /// Returns whether the mode lets the group or others read where the other mode does not.
+    pub(crate) fn is_more_readable_than(&self, other: &Self) -> bool {
+        self.mode & !other.mode & 0o044 != 0
+    }
+
     pub(crate) fn has_permissions_of(&self, other: &Self) -> bool {
         self.mode == other.mode && self.has_lists_of(other)
     }

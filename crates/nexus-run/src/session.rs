@@ -187,6 +187,7 @@ impl Session {
             run.folder.clone(),
             run.state.controls.limits.time,
         );
+        let project = run.state.project.clone();
         let (view, news) = open_view(run, rules)?;
         let (view, started) = (Arc::new(Mutex::new(Some(view))), Instant::now());
         let terminal = Terminal::open(self.patience)
@@ -201,6 +202,7 @@ impl Session {
             cgroups: &cgroups,
             name: &name,
             folder: &folder,
+            project: &project,
             news,
             time_max,
         };

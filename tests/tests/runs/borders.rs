@@ -90,13 +90,17 @@ fn a_command_sees_no_other_process_and_leaves_none() {
         same "$(nexus run -q -- sh -c 'setsid sleep 1000 & echo left')" left"#);
 }
 
-/// A user other than root, who has a `/dev/fuse` of their own here, and a program that would make them root.
+/// Runs `$DESK/script` as a user other than root, who has a second group and a `/dev/fuse` of their own.
+const AS_USER: &str = "mkdir $DESK/dev
+    unshare --mount sh -ec 'mount -t tmpfs none $DESK/dev; mknod -m 666 $DESK/dev/fuse c 10 229; mount --bind $DESK/dev/fuse /dev/fuse
+        PATH=/usr/bin:/bin setpriv --reuid 4242 --regid 4242 --groups 4243 sh -e $DESK/script'";
+
+/// The user has a program that would make them root.
 #[test]
 fn another_user_works_as_themselves_and_gains_nothing() {
-    Desk::with("echo a > a; mkdir shared; echo b > shared/b; echo secret > ~/roots; chmod 600 ~/roots; echo x > theirs; mkdir -m 555 fixed").sh(
+    Desk::with("echo a > a; mkdir shared; echo b > shared/b; echo secret > ~/roots; chmod 600 ~/roots; echo x > theirs; mkdir -m 555 fixed").sh(&format!(
         r#"cp "$(command -v nexus)" $DESK/nexus; cp "$(command -v id)" ~/id
         chown -R 4242:4242 . $DESK; chown 0:0 ~/roots ~/id theirs; chown -R 0:4243 shared; chmod -R g+w shared; chmod 2775 shared; chmod 4755 ~/id
-        mkdir $DESK/dev
         cat > $DESK/script <<'END'
             nexus=$DESK/nexus
             $nexus run --name r -- sh -ec 'test $(id -u) = 4242; test $(~/id -u) = 4242; if cat ~/roots; then exit 1; fi
@@ -106,9 +110,26 @@ fn another_user_works_as_themselves_and_gains_nothing() {
             test "$(cat a)" = a
             $nexus run keep r; $nexus run drop r
 END
-        unshare --mount sh -ec 'mount -t tmpfs none $DESK/dev; mknod -m 666 $DESK/dev/fuse c 10 229; mount --bind $DESK/dev/fuse /dev/fuse
-            PATH=/usr/bin:/bin setpriv --reuid 4242 --regid 4242 --groups 4243 sh -e $DESK/script'
+        {AS_USER}
         same "$(cat theirs fixed/n q/q | xargs) $(stat -c %a fixed q | xargs)" "y n q 555 0"
-        same "$(cat a shared/* | xargs) $(stat -c '%a %u %g' mine shared/c | xargs)" "a more b more c 755 4242 4242 644 4242 4243""#,
-    );
+        same "$(cat a shared/* | xargs) $(stat -c '%a %u %g' mine shared/c | xargs)" "a more b more c 755 4242 4242 644 4242 4243""#
+    ));
+}
+
+#[test]
+fn another_users_files_stay_as_git_leaves_them_on_a_disk() {
+    Desk::with("mkdir old; echo o > old/o; echo a > a; echo b > b; chmod 660 b").sh(&format!(
+        r#"cp "$(command -v nexus)" $DESK/nexus; git init -qb main --shared=group
+        printf '[safe]\ndirectory = *\n[user]\nname = a\nemail = a@b\n' > ~/.gitconfig
+        chown -R 4242:4242 $DESK; chown -R 0:4243 .; chmod -R g+w .; chmod g+s . old; touch -d 2020-01-01 a b
+        git add .; (umask 002; git commit -qm one)
+        cat > $DESK/script <<'END'
+            $DESK/nexus run --name r -- sh -ec 'git reset -q --hard
+                git switch -qc side; git rm -rq old; git commit -qm two; git switch -q main'
+            $DESK/nexus run keep r
+END
+        {AS_USER}
+        same "$(stat -c '%a %u' a b old | xargs) $(find .git -type d ! -perm -g+x)" "664 0 660 0 2775 0 "
+        same "$(git log --format=%s side | xargs) $(cat old/o)" "two one o""#
+    ));
 }

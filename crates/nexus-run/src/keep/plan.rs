@@ -333,7 +333,7 @@ fn decide(
 /// been made executable or the reverse. The entry may live on under another name, which would have the old permissions.
 /// Some filesystems make every file executable.
 fn has_other_mode(from: &FileState, found: &FileState) -> bool {
-    from.mode & !found.mode & 0o044 != 0
+    from.is_more_readable_than(found)
         || !from.has_lists_of(found)
         || from.stamp().is_some() && from.git_mode() != found.git_mode()
 }

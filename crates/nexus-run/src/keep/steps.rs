@@ -104,11 +104,15 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<V
     // Open the directories before their final modes may forbid it, and flush them after the modes
     // are set.
     let changed = writer.to_flush(steps.iter().map(|step| parent(&step.path)))?;
+    let mut closed = Ok(());
     for step in steps.iter().rev() {
         if let Some(to) = step.to.as_ref().filter(|to| to.is_directory()) {
-            close(step, to).could_not("change a directory's permissions", &step.path)?;
+            // One failure must not leave the other new directories private.
+            let result = close(step, to).or_else(|error| excuse(step, to, error));
+            closed = closed.and(result.could_not("change a directory's permissions", &step.path));
         }
     }
+    closed?;
     writer.flush(changed).map(|()| refused)
 }
 
@@ -335,6 +339,18 @@ fn close(step: &Change, to: &FileState) -> io::Result<()> {
     }
     give(&real::handle(parent(path))?, name(path), to)?;
     set_mode(path, to.mode | inherited)
+}
+
+/// Lets another user's directory stay as it is if the run has created it again, as `git switch` does. That is an error
+/// only if the run has made it private.
+fn excuse(step: &Change, to: &FileState, error: io::Error) -> io::Result<()> {
+    let is_anew = |from: &FileState| {
+        from.is_directory() && from.uid != to.uid && !from.is_more_readable_than(to)
+    };
+    match Errno::from_io_error(&error) {
+        Some(Errno::PERM) if step.from.as_ref().is_some_and(is_anew) => Ok(()),
+        _ => Err(error),
+    }
 }
 
 fn set_mode(path: &Path, mode: u32) -> io::Result<()> {

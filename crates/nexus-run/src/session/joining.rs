@@ -148,7 +148,11 @@ impl Session {
                 .iter()
                 .map(|word| AnyPath(word.into()))
                 .collect(),
-            environment: portable(process::environment(name, slave.is_some())),
+            environment: portable(process::environment(
+                name,
+                &run.state.project,
+                slave.is_some(),
+            )),
             directory: AnyPath(directory_in(&run.state.project)),
             has_terminal: slave.is_some(),
         };

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, IsTerminal, stderr, stdin, stdout};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
+use rustix::process::{getegid, geteuid};
 use signal_hook::consts::{SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGSTOP, SIGTERM, SIGTSTP, SIGWINCH};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
@@ -25,10 +26,34 @@ pub(super) const GRACE: Duration = Duration::from_secs(3);
 pub(super) type Signals = SignalsInfo<WithRawSiginfo>;
 
 /// Returns the variables of a command. Of two with the same name, the later one counts.
-pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsString)> {
+pub(super) fn environment(
+    run: &str,
+    project: &Path,
+    has_terminal: bool,
+) -> Vec<(OsString, OsString)> {
     let mut all = variables(run, Path::new(PROGRAM_INSIDE), has_terminal);
     all.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR".into(), "/tmp".into())));
+    let (me, mine) = (geteuid(), getegid());
+    let is_shared = |it: Metadata| (it.uid(), it.gid()) != (me.as_raw(), mine.as_raw());
+    if !me.is_root() && project.metadata().is_ok_and(is_shared) {
+        // The view shows other owners' files as this user's. Git would take them for changed, and write them anew.
+        all.extend(git_setting("core.checkStat", "minimal"));
+    }
     all
+}
+
+/// Returns the variables that add a setting to those of git in this environment (see `git-config(1)`).
+fn git_setting(key: &str, value: &str) -> [(OsString, OsString); 3] {
+    let count = std::env::var("GIT_CONFIG_COUNT").ok();
+    let index: u16 = count.and_then(|it| it.parse().ok()).unwrap_or(0);
+    [
+        (format!("GIT_CONFIG_KEY_{index}").into(), key.into()),
+        (format!("GIT_CONFIG_VALUE_{index}").into(), value.into()),
+        (
+            "GIT_CONFIG_COUNT".into(),
+            (u32::from(index) + 1).to_string().into(),
+        ),
+    ]
 }
 
 /// The same without a sandbox. `program` is where the command finds `nexus`.

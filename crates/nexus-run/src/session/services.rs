@@ -58,6 +58,7 @@ pub(super) struct CommandServices<'a> {
     pub(super) cgroups: &'a Cgroups,
     pub(super) name: &'a str,
     pub(super) folder: &'a Path,
+    pub(super) project: &'a Path,
     pub(super) news: Option<OwnedFd>,
     pub(super) time_max: Option<Duration>,
 }
@@ -129,7 +130,7 @@ impl CommandServices<'_> {
     ) -> Result<(Sandbox, Notifier)> {
         let checks_opens = layout.checks_opens;
         layout.terminal = slave.as_ref().map(|slave| AnyPath(slave.path.clone()));
-        let mut environment = process::environment(self.name, slave.is_some());
+        let mut environment = process::environment(self.name, self.project, slave.is_some());
         self.network
             .inspect(|network| network.adjust(&mut environment));
         let streams = process::streams(slave).could_not("start the command", self.name)?;
