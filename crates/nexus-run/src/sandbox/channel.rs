@@ -5,7 +5,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 
 use nexus_kernel::{Error, Kind};
-use rustix::io::retry_on_intr;
+use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{
     self, AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, Shutdown, SocketFlags, SocketType,
@@ -129,15 +129,14 @@ impl Channel {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES_MAX))];
         let mut attached = RecvAncillaryBuffer::new(&mut space);
         let mut bytes = vec![0; MESSAGE_BYTES_MAX];
-        let length = retry_on_intr(|| {
-            net::recvmsg(
-                &self.0,
-                &mut [IoSliceMut::new(&mut bytes)],
-                &mut attached,
-                RecvFlags::CMSG_CLOEXEC,
-            )
-        })?
-        .bytes;
+        let length = loop {
+            let buffers = &mut [IoSliceMut::new(&mut bytes)];
+            match net::recvmsg(&self.0, buffers, &mut attached, RecvFlags::CMSG_CLOEXEC) {
+                // A peer that exits with unread messages causes one reset, ahead of what it has sent.
+                Err(Errno::INTR | Errno::CONNRESET) => {}
+                received => break received?.bytes,
+            }
+        };
         if length == 0 {
             return Ok(None);
         }
@@ -148,5 +147,20 @@ impl Channel {
             }
         }
         Ok(Some((serde_json::from_slice(&bytes[..length])?, files)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A short command can end before process 1 has read a request to prefetch.
+    #[test]
+    fn the_last_message_of_a_peer_that_left_one_unread_arrives() {
+        let (ours, theirs) = Channel::pair().unwrap();
+        ours.send(&Message::Signal(1), &[]).unwrap();
+        Channel(theirs).send(&Message::Done, &[]).unwrap();
+        assert!(matches!(ours.receive(), Ok(Some((Message::Done, _)))));
+        assert!(ours.receive().unwrap().is_none());
     }
 }
