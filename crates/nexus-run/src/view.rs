@@ -31,6 +31,7 @@ mod changing;
 mod databases;
 mod filesystem;
 mod listing;
+mod masks;
 mod nodes;
 mod prefetching;
 mod repositories;
@@ -73,6 +74,7 @@ pub(crate) struct View {
     /// The contents that no point refers to, which can be written in place.
     fresh: HashSet<Content>,
     successors: successors::Successors,
+    masks: masks::Masks,
     /// A cache of recently used open files.
     open: HashMap<Ino, Arc<File>>,
     /// The directories that are being listed.
@@ -160,6 +162,7 @@ impl View {
             uses: prefetching::Uses::default(),
             fresh: HashSet::new(),
             successors: successors::Successors::default(),
+            masks: masks::Masks::default(),
             open: HashMap::new(),
             listings: HashMap::new(),
             outdated: Vec::new(),
@@ -302,6 +305,7 @@ impl View {
         lasts: Duration,
     ) -> Done<Cached<Option<FileAttr>>> {
         let mut attributes = self.attributes(path, shown)?;
+        self.masks.note(path, shown, &attributes);
         let lasts = if self.is_uncached(path, attributes.kind) {
             UNCACHED
         } else {

@@ -101,6 +101,19 @@ fn a_new_file_with_the_path_and_mode_of_another_gets_its_list() {
     ));
 }
 
+/// The entry with the tag 4 has the permission bits of the owning group.
+#[test]
+fn a_copy_does_not_give_its_group_the_access_of_a_mask() {
+    Desk::with(PROJECT).sh(&format!(
+        r#"{ACL} acl src; acl src/notes; echo old > over
+        group() {{ python3 -c 'import os, struct, sys
+print(*[(tag, bits) for tag, bits, _ in struct.iter_unpack("<HHi", os.getxattr(sys.argv[1], "system.posix_acl_access")[4:])][1:3])' "$1"; }}
+        nexus run --name r -- sh -ec 'cp -a src copy; cp -a src/notes over; chmod 660 src/code; touch own; chmod 640 own'
+        nexus run keep r; same "$(group copy) $(group copy/notes) $(group over)" "(4, 0) (16, 7) (4, 0) (16, 6) (4, 0) (16, 6)"
+        for path in copy/code src/code own; do refused "No data available" listed $path; done"#
+    ));
+}
+
 #[test]
 fn a_drop_in_place_reverts_a_change_of_a_list_alone() {
     Desk::with("").sh(&format!(

@@ -15,7 +15,7 @@ pub(crate) const ACCESS: &str = "system.posix_acl_access";
 const DEFAULT: &str = "system.posix_acl_default";
 
 /// The kernel encodes a list as a version, and then entries of a tag, permission bits and an id, in little endian.
-const VERSION_BYTES: usize = 4;
+const VERSION: [u8; 4] = [2, 0, 0, 0];
 const ENTRY_BYTES: usize = 8;
 /// The offset of the permission bits in an entry.
 const BITS: usize = 2;
@@ -54,12 +54,7 @@ impl AccessLists {
         if self.default.is_empty() {
             return (mode & !umask, Self::default());
         }
-        let bits = |tag: u8| {
-            let mut entries = self.default.get(VERSION_BYTES..)?.chunks_exact(ENTRY_BYTES);
-            entries
-                .find(|it| it[0] == tag)
-                .map(|it| u32::from(it[BITS]))
-        };
+        let bits = |tag: u8| bits_of(&self.default, tag).map(u32::from);
         let classes = [bits(OWNER), bits(MASK).or(bits(GROUP)), bits(OTHERS)];
         let [owner, group, others] = classes.map(Option::unwrap_or_default);
         let mut lists = Self::default();
@@ -71,6 +66,18 @@ impl AccessLists {
             lists.default.clone_from(&self.default);
         }
         (mode & (0o7000 | owner << 6 | group << 3 | others), lists)
+    }
+
+    /// Returns the permission bits of the owning group, if there is a list.
+    pub(crate) fn group_bits(&self) -> Option<u8> {
+        bits_of(&self.access, GROUP)
+    }
+
+    /// Sets a list that names nobody, and gives the owning group at most these bits.
+    pub(crate) fn limit_group(&mut self, bits: u8) {
+        let entries = [(OWNER, 7), (GROUP, bits), (MASK, 0), (OTHERS, 0)];
+        let entries = entries.map(|(tag, bits)| [tag, 0, bits, 0, 0xff, 0xff, 0xff, 0xff]);
+        self.access = [&VERSION, entries.as_flattened()].concat();
     }
 
     /// Replaces the lists of a real file or directory, whose mode must be set afterwards.
@@ -96,8 +103,13 @@ impl AccessLists {
     }
 }
 
+fn bits_of(list: &[u8], tag: u8) -> Option<u8> {
+    let mut entries = list.get(VERSION.len()..)?.chunks_exact(ENTRY_BYTES);
+    entries.find(|it| it[0] == tag).map(|it| it[BITS])
+}
+
 fn without_mode(mut list: Vec<u8>) -> Vec<u8> {
-    let entries = list.get_mut(VERSION_BYTES..).unwrap_or_default();
+    let entries = list.get_mut(VERSION.len()..).unwrap_or_default();
     for entry in entries.chunks_exact_mut(ENTRY_BYTES) {
         match entry[0] {
             OWNER => entry[BITS] = 7,

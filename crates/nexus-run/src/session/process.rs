@@ -44,8 +44,8 @@ pub(super) fn environment(
 
 /// Returns the variables that add a setting to those of git in this environment (see `git-config(1)`).
 fn git_setting(key: &str, value: &str) -> [(OsString, OsString); 3] {
-    let count = std::env::var("GIT_CONFIG_COUNT").ok();
-    let index: u16 = count.and_then(|it| it.parse().ok()).unwrap_or(0);
+    let count = std::env::var_os("GIT_CONFIG_COUNT");
+    let index: u16 = count.and_then(|it| it.to_str()?.parse().ok()).unwrap_or(0);
     [
         (format!("GIT_CONFIG_KEY_{index}").into(), key.into()),
         (format!("GIT_CONFIG_VALUE_{index}").into(), value.into()),

@@ -436,7 +436,7 @@ impl View {
             real::open(&path)?.set_modified(clock::time(time))?;
             return self.get_attributes(ino);
         }
-        let new = FileState {
+        let mut new = FileState {
             mode: mode.unwrap_or(old.mode),
             uid: uid.unwrap_or(old.uid),
             gid: gid.unwrap_or(old.gid),
@@ -445,6 +445,10 @@ impl View {
                 .filter(|_| !is_file),
             ..self.copy_up(&path, old.clone())?
         };
+        let staged = self.run.state.stage.get(&path);
+        if mode.is_some() && staged.is_some_and(|it| is_file || it.before.is_none()) {
+            self.masks.limit(&mut new);
+        }
         self.replace(ino, &old, new, did, Bytes::Taken)?;
         self.get_attributes(ino)
     }
