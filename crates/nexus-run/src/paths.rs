@@ -145,6 +145,14 @@ pub(crate) fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
+/// Returns what follows the last path that a message names, if it leaves out `others`.
+pub(crate) fn and_more(others: usize) -> String {
+    match others {
+        0 => String::new(),
+        _ => format!(" (and {others} more)"),
+    }
+}
+
 /// Formats a path for a terminal, escaping control characters and writing invalid UTF-8 as `\xff`.
 pub(crate) fn readable(path: &Path) -> String {
     let mut text = String::new();

@@ -7,7 +7,7 @@ use nexus_service_api::check_actor;
 use nexus_services::sharing::is_role_text;
 use nexus_tree::content::Layout;
 use nexus_tree::path;
-use nexus_tree::steps::{KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
+use nexus_tree::steps::{KEYS_MAX, check_metadata};
 use prost::{Message, Oneof};
 
 use crate::records::{DIRECTORY, FILE, SYMLINK, Source, UNIT, Update, Value, Version};
@@ -303,10 +303,7 @@ fn is_valid_value(value: &Value) -> bool {
         DIRECTORY => value.etag.is_empty() && value.size == 0,
         _ => false,
     };
-    let fits_metadata = value.metadata.iter().all(|(key, bytes)| {
-        (1..=KEY_BYTES_MAX).contains(&key.len())
-            && !key.contains('\0')
-            && bytes.len() <= VALUE_BYTES_MAX
-    });
+    let mut metadata = value.metadata.iter();
+    let fits_metadata = metadata.all(|(key, bytes)| check_metadata(key, Some(bytes)).is_ok());
     fits_kind && value.mode <= 0o7777 && fits_metadata && value.metadata.len() <= KEYS_MAX
 }

@@ -36,7 +36,9 @@ mod write;
 
 pub use across_zones::Phase;
 pub use attributes::{FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
-pub use attributes::{apply_attributes, put_metadata, set_attributes_of, set_metadata_of};
+pub use attributes::{
+    apply_attributes, check_metadata, put_metadata, set_attributes_of, set_metadata_of,
+};
 pub use by_inode::{ByInode, Child, no_such_key};
 pub use helpers::{Slot, set_author};
 pub use link::LINKS_MAX;

@@ -95,6 +95,14 @@ impl Item {
         }
     }
 
+    /// Returns whether the same was saved of both, apart from a file's access control list.
+    pub(super) fn has_body_of(&self, other: &Self) -> bool {
+        match self.content() {
+            None => self.is_protected() && self.saved == other.saved,
+            content => content == other.content(),
+        }
+    }
+
     pub(super) fn is_protected(&self) -> bool {
         self.saved != Saved::Nothing
     }

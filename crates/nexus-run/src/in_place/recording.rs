@@ -20,6 +20,7 @@ use crate::files::access_lists::AccessLists;
 use crate::files::real;
 use crate::git::layout::{Pin, Repository};
 use crate::journal::{Action, Process, Record};
+use crate::paths::and_more;
 use crate::requests::RequestHandler;
 use crate::run::Run;
 use crate::runs::Runs;
@@ -107,10 +108,12 @@ impl<'a> Recorder<'a> {
 
     fn warn(&mut self, paths: &[PathBuf], what: &str) -> Result<()> {
         for (index, path) in paths.iter().take(PATHS_NAMED).enumerate() {
-            let more = match paths.len() - index - 1 {
-                more @ 1.. if index + 1 == PATHS_NAMED => format!(" (and {more} more)"),
-                _ => String::new(),
-            };
+            let is_last = index + 1 == PATHS_NAMED;
+            let more = and_more(if is_last {
+                paths.len() - PATHS_NAMED
+            } else {
+                0
+            });
             let text = format!("{NOT_PROTECTED}: {} {what}{more}", self.run.shown(path));
             self.run.record(Record::Notice { text })?;
         }
@@ -294,10 +297,7 @@ fn action(update: &Update) -> Action {
         (_, None) => Action::Remove,
         (None, Some(new)) if new.stat.is_directory() => Action::Mkdir,
         (None, Some(_)) => Action::Create,
-        (Some(old), Some(new)) if old.saved == new.saved && new.is_protected() => Action::Chmod,
-        (Some(old), Some(new)) if old.content().is_some() && old.content() == new.content() => {
-            Action::Chmod
-        }
+        (Some(old), Some(new)) if new.has_body_of(old) => Action::Chmod,
         _ => Action::Write,
     }
 }

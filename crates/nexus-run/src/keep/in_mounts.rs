@@ -9,7 +9,7 @@ use crate::failure::Context;
 use crate::file_state::{FileState, is_directory};
 use crate::files::real;
 use crate::git;
-use crate::paths::parent;
+use crate::paths::{and_more, parent};
 use crate::run::Run;
 use crate::stage::Change;
 
@@ -54,10 +54,7 @@ impl Run {
     /// Explains the removals that [`take`](super::steps::take) has returned.
     pub(super) fn note_refused(&self, removals: &[Change]) -> Option<String> {
         let shown = self.shown(&removals.first()?.path);
-        let more = match removals.len() - 1 {
-            0 => String::new(),
-            more => format!(" (and {more} more)"),
-        };
+        let more = and_more(removals.len() - 1);
         Some(format!(
             "{shown} was emptied but stays{more}, because it is a restricted directory or a mount point; remove it with \
              `nexus rm`, or unmount it"

@@ -84,31 +84,20 @@ pub async fn set_metadata_of(
     Ok(ino)
 }
 
-#[nexus_macros::declare_send]
-pub async fn put_metadata(
-    tx: &mut Tx<'_>,
-    ino: u64,
-    key: &str,
-    value: Option<Bytes>,
-) -> Result<()> {
+/// Checks the form of a custom metadata key, and the size of its value.
+pub fn check_metadata(key: &str, value: Option<&[u8]>) -> Result<()> {
     if key.is_empty() || key.contains('\0') {
         return Err(
             Error::invalid("a metadata key must not be empty or contain NUL")
                 .with("key", shown(key)),
         );
     }
-    if key.starts_with(FACT_KEYS) && value.is_some() {
-        return Err(Error::invalid(
-            "metadata keys that begin with \"nexus.\" are reserved; choose another key",
-        )
-        .with("key", shown(key)));
-    }
     if key.len() > KEY_BYTES_MAX {
         return Err(
             Error::limit("a metadata key can have at most 255 bytes").with("bytes", key.len())
         );
     }
-    if let Some(value) = &value
+    if let Some(value) = value
         && value.len() > VALUE_BYTES_MAX
     {
         return Err(Error::limit(
@@ -116,6 +105,23 @@ pub async fn put_metadata(
         )
         .with("bytes", value.len()));
     }
+    Ok(())
+}
+
+#[nexus_macros::declare_send]
+pub async fn put_metadata(
+    tx: &mut Tx<'_>,
+    ino: u64,
+    key: &str,
+    value: Option<Bytes>,
+) -> Result<()> {
+    if key.starts_with(FACT_KEYS) && value.is_some() {
+        return Err(Error::invalid(
+            "metadata keys that begin with \"nexus.\" are reserved; choose another key",
+        )
+        .with("key", shown(key)));
+    }
+    check_metadata(key, value.as_deref())?;
     let adds = value.is_some();
     tx.set_metadata(ino, key, value).await?;
     if adds && tx.metadata_keys(ino).await?.len() > KEYS_MAX {
