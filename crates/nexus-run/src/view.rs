@@ -127,7 +127,6 @@ impl From<io::Error> for Stop {
 type Done<T> = Result<T, Stop>;
 
 /// The real or staged entry that a path or an inode shows.
-#[derive(Clone)]
 enum VisibleEntry {
     Real(Metadata),
     Staged(FileState),

@@ -11,6 +11,7 @@ use fuser::{FileAttr, FileType};
 
 use super::VisibleEntry;
 use crate::file_state::FileState;
+use crate::files::access_lists::AccessLists;
 
 /// By mode, and by whether they are directories, the least that the group may do with the entries that have a list.
 #[derive(Default)]
@@ -24,12 +25,10 @@ impl Masks {
         if u32::from(mask) & !mode == 0 {
             return;
         }
-        let lists = entry
-            .clone()
-            .thing(path)
-            .ok()
-            .and_then(|it| it.access_lists);
-        let group = lists.and_then(|it| it.group_bits());
+        let group = match entry {
+            VisibleEntry::Real(_) => AccessLists::of(path, false).group_bits(),
+            VisibleEntry::Staged(it) => it.access_lists.as_ref().and_then(|it| it.group_bits()),
+        };
         if let Some(group) = group.filter(|group| mask & !group != 0) {
             let key = (mode, shown.kind == FileType::Directory);
             *self.0.entry(key).or_insert(group) &= group;
