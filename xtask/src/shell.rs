@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// The cargo option that compiles through clippy, so that one build also lints. A separate
-/// `cargo clippy` would process all code and dependencies again. Cargo shares build artefacts only
-/// between commands that use the same wrapper.
-pub(crate) const BY_CLIPPY: &str = "--config build.rustc-workspace-wrapper='xtask/rustc.sh'";
+/// The cargo options that compile through `xtask/rustc.sh`, so that one build also lints. A separate
+/// `cargo clippy` would process all code and dependencies again. Cargo shares the workspace's build
+/// artefacts only between commands that use the same workspace wrapper.
+pub(crate) const BY_CLIPPY: &str = "--config build.rustc-workspace-wrapper='xtask/rustc.sh' \
+    --config build.rustc-wrapper='xtask/rustc.sh'";
 
 /// Returns the root of the checkout.
 pub(crate) fn root() -> PathBuf {
@@ -128,8 +129,9 @@ fn command<A: AsRef<OsStr>>(
 
 /// Returns whether a command runs the compiler, and no server such as Redis that also uses jemalloc.
 fn only_compiles(command: &Command) -> bool {
-    let task = command.get_args().next().unwrap_or_default();
-    command.get_program() == "cargo" && (task == "build" || task == "check" || task == "install")
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let task = words.skip_while(|word| *word != "cargo").nth(1);
+    task.is_some_and(|task| task == "build" || task == "check" || task == "install")
 }
 
 /// Removes the variables in which `cargo run` describes xtask's own package. Build scripts such as
