@@ -99,27 +99,24 @@ test("a merge names the backups that it leaves unchanged", async () => {
 });
 
 test("a restore that needs a job shows its progress, and is reverted with one click", async () => {
-  // With these paths, the changes exceed the size limit of a log record.
-  const folder = `/big${`/${"d".repeat(250)}`.repeat(16)}`;
-  const forEachFile = async (fields) => {
-    for (let batch = 0; batch < 5; batch++) {
-      const steps = Array.from({ length: 900 }, (_, index) => ({ ...fields, path: `${folder}/${batch}-${index}` }));
-      await coder.post("batch", { steps });
-    }
-  };
+  // Together, the metadata of these files just exceeds the 64 MiB of one commit.
+  const paths = Array.from({ length: 66 }, (_, index) => `/big/${index}`);
+  const metadata = Object.fromEntries(Array.from({ length: 16 }, (_, index) => [`key${index}`, " ".repeat(65_000)]));
   const files = () => JSON.parse(node.cli("--json du /big")).files;
   await page.visit("deleted/team");
-  await forEachFile({ op: "write", content: "text", parents: true });
+  for (const path of paths)
+    await coder.post("batch", { steps: [{ op: "write", path, content: "text", metadata, parents: true }] });
   const { revision } = await node.call("GET", "revision");
-  await forEachFile({ op: "remove" });
+  for (const path of paths) await coder.remove(path);
   await page.visit(`deleted/big?at=${revision}`);
   await page.use("Restore all");
   await page.dialog.getByRole("button", { name: /^Restore / }).waitFor();
-  const shown = page.getByRole("progressbar").waitFor();
+  // This looks at every frame. A locator would look twice a second, and could miss a short job.
+  const shown = page.waitForFunction(() => document.querySelector("progress")?.checkVisibility());
   await page.submit(/^Restore /);
   await shown;
   await page.see(/^Restored /);
-  assert.equal(files(), 4500);
+  assert.equal(files(), paths.length);
   await page.use("Revert");
   await page.see("Reverted.");
   assert.equal(files(), 0);

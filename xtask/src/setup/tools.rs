@@ -134,7 +134,10 @@ pub(super) const NODE_JS: Tool = Tool::ByHand(
     "command -v npm && node -e 'process.exit(+(parseInt(process.versions.node) < 20))'",
 );
 
-const CHROMIUM: Tool = Tool::Package("chromium", "command -v chromium");
+const CHROMIUM: Tool = Tool::Package(
+    "chromium-headless-shell",
+    "command -v chromium-headless-shell || command -v chromium",
+);
 const CLAUDE_CODE: Tool = Tool::Local(Local::Npm("@anthropic-ai/claude-code", "2.1.358"));
 const CODEX: Tool = Tool::Local(Local::Npm("@openai/codex", "0.177.4"));
 const CLIENTS: Tool = Tool::Local(Local::Clients);

@@ -2,11 +2,19 @@
 
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
-import axe from "axe-core";
-import { chromium } from "playwright-core";
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+
+// `import` would first scan these large packages for their exports, which takes a second in every script.
+const require = createRequire(import.meta.url);
+const { chromium } = require("playwright-core");
+const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
+
+// The headless shell is Chromium without its own user interface, which would cost seconds in every script.
+const FIND_BROWSER = "command -v chromium-headless-shell || command -v chromium";
 
 export const browser = await chromium.launch({
-  executablePath: execSync("command -v chromium", { encoding: "utf8" }).trim(),
+  executablePath: execSync(FIND_BROWSER, { encoding: "utf8" }).trim(),
   args: ["--disable-gpu"],
 });
 
@@ -16,7 +24,13 @@ export const faults = [];
 const named = (name) => ({ name, exact: true });
 
 export async function openPage(address, options = {}) {
-  const context = await browser.newContext({ viewport: { width: 1360, height: 850 }, locale: "en-GB", ...options });
+  const context = await browser.newContext({
+    viewport: { width: 1360, height: 850 },
+    locale: "en-GB",
+    // A turning spinner would be drawn 60 times a second while the node works.
+    reducedMotion: "reduce",
+    ...options,
+  });
   context.setDefaultTimeout(60_000);
   const page = await context.newPage();
   const { origin } = new URL(address);
@@ -77,7 +91,7 @@ export async function openConsole(node, { key, ...options } = {}) {
 
 export async function assertAccessible(page, options = {}) {
   await page.settle();
-  if (await page.evaluate(() => !window.axe)) await page.evaluate(axe.source);
+  if (await page.evaluate(() => !window.axe)) await page.evaluate(AXE);
   const found = await page.evaluate(
     async (options) => (await window.axe.run({ resultTypes: ["violations"], preload: false, ...options })).violations,
     options,
