@@ -20,7 +20,8 @@ const PGVECTOR: &str = "postgresql pgvector=0.8";
 const COMPLETE: &str = "complete";
 
 /// A debug build is enough for tools that run for seconds or mostly wait, and is much quicker.
-const CARGO_INSTALL: &str = "install --quiet --locked --debug --config profile.dev.debug=false";
+const CARGO_INSTALL: &str = "install --quiet --locked --debug --config profile.dev.debug=false \
+    --config profile.dev.debug-assertions=false --config profile.dev.codegen-units=1";
 
 /// A tool. Where it has fields, the first also names its folder in `.tools`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
