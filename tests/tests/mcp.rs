@@ -52,7 +52,9 @@ impl Program {
     }
 
     fn say(&mut self, message: &Value) {
-        writeln!(self.to, "{message}").unwrap();
+        // `writeln!` would send each token of the JSON in a system call of its own.
+        let line = format!("{message}\n");
+        self.to.write_all(line.as_bytes()).unwrap();
     }
 
     pub(crate) fn ask(&mut self, method: &str, params: &Value) -> Value {

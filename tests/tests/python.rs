@@ -19,8 +19,8 @@ pub(crate) fn passes_on(node: &Node<'_>, script: &str) {
     python
         .env("NEXUS_URL", node.url())
         .env("NEXUS_API_KEY", node.key())
-        // Do not write bytecode files into the checkout.
-        .arg("-B")
+        // The first script compiles the client and its libraries for all the others.
+        .env_remove("PYTHONDONTWRITEBYTECODE")
         .arg(scripts.join(script));
     Process::start(&mut python).wait_for_line("that all is well", WAIT_MAX, |line| {
         (line == "all checks passed").then_some(())
@@ -100,6 +100,7 @@ fn the_examples_of_the_documents_work() {
         python
             .env("NEXUS_URL", node.url())
             .env("NEXUS_API_KEY", node.key())
+            .env_remove("PYTHONDONTWRITEBYTECODE")
             .args(["-c", example]);
         run(&mut python).trim().to_owned()
     });

@@ -28,7 +28,7 @@ const COMMIT_SAMPLE: &str = r#"
 git init --quiet --initial-branch main project
 cd project
 git -C "$checkout" archive HEAD . ':!crates' ':!tests' | tar -x
-git -C "$checkout" archive HEAD crates/nexus-cli 'crates/nexus-driver-*' tests/samples/documents | tar -x
+git -C "$checkout" archive HEAD 'crates/nexus-driver-*' tests/samples/documents | tar -x
 git add --all --force
 git -c user.name=a -c user.email=a@b -c maintenance.auto=false commit --quiet --message sample
 git repack -qad"#;
@@ -71,7 +71,7 @@ fn checkout() -> PathBuf {
 }
 
 /// Creates a git repository of this project's files in `folder`, and returns its path. It has about
-/// a third of the files, except in `cargo xtask wide`, where it is a full clone.
+/// a quarter of the files, except in `cargo xtask wide`, where it is a full clone.
 #[track_caller]
 pub(crate) fn sample_repository(folder: &TempDir) -> PathBuf {
     let script = if widened(1) > 1 {

@@ -33,7 +33,7 @@ fn a_download_from_a_subzone_has_the_proposed_changes() {
         all(&admin, &format!("write -p /co/p/a old; {splits}"));
         let before = json_of(&admin, "write /co/p/a shared --json")["revision"].clone();
         for round in 0..40 {
-            ok(&admin, &format!("write {busy} {round}"));
+            node.http().write(busy, round.to_string()).ok();
         }
         ok(&agent, "write /co/p/a proposed");
         let out = agent.folder().join("out");

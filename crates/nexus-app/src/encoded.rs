@@ -222,26 +222,3 @@ fn schemas_of<O: JsonSchema, A: JsonSchema>() -> Schemas {
         answer: SchemaGenerator::subschema_for::<A>,
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use nexus_api::AtMount;
-    use nexus_federation::ROUTED_OPERATIONS;
-
-    use super::catalog;
-
-    /// The router would forward such an operation to one zone, and silently omit the others.
-    #[test]
-    fn every_operation_that_fans_out_has_a_method_in_the_router() {
-        let fanning = catalog()
-            .iter()
-            .filter(|it| it.policy.at_mount == AtMount::FansOut);
-        let mut names = Vec::from_iter(fanning.map(|it| it.row.name));
-        assert!(names.contains(&"list"));
-        names.retain(|name| !ROUTED_OPERATIONS.contains(name));
-        assert!(
-            names.is_empty(),
-            "add {names:?} to `handlers!` in nexus-federation"
-        );
-    }
-}

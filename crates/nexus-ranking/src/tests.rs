@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use proptest::prelude::*;
+use proptest::string::string_regex;
 
 use super::*;
 
@@ -37,6 +38,10 @@ fn found(files: &[(&str, &[&str])], wanted: &Wanted) -> Vec<(usize, usize)> {
         .iter()
         .map(|(name, passages)| (Name::of(name, &lookups), digest(passages, &lookups)))
         .collect();
+    found_in_digests(&files, wanted)
+}
+
+fn found_in_digests(files: &[(Name, Digest)], wanted: &Wanted) -> Vec<(usize, usize)> {
     let candidates: Vec<_> = files
         .iter()
         .map(|(name, digest)| Candidate::new(digest, None, name, 1.0))
@@ -336,11 +341,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_best_few_are_the_beginning_of_all(passages in prop::collection::vec("([a-e] |\\PC){0,12}", 0..300), limit in 0..9_usize) {
+    fn the_best_few_are_the_beginning_of_all(passages in prop::collection::vec(string_regex("([a-e] |\\PC){0,12}").unwrap(), 0..300), limit in 0..9_usize) {
         let passages: Vec<&str> = passages.iter().map(String::as_str).collect();
-        let files: Vec<_> = passages.chunks(70).map(|passages| ("b.txt", passages)).collect();
-        let all = found(&files, &by_words("b c", 1_000));
-        prop_assert_eq!(found(&files, &by_words("b c", limit)), &all[..limit.min(all.len())]);
+        let lookups = lookups(&by_words("b c", limit));
+        let files: Vec<_> = passages.chunks(70).map(|passages| (Name::of("b.txt", &lookups), digest(passages, &lookups))).collect();
+        let all = found_in_digests(&files, &by_words("b c", 1_000));
+        prop_assert_eq!(found_in_digests(&files, &by_words("b c", limit)), &all[..limit.min(all.len())]);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use nexus_api::{Asks, AtMount, Right, Routing};
 use nexus_app::encoded::{Served, catalog, schemas};
+use nexus_federation::ROUTED_OPERATIONS;
 use nexus_tests::http::{Answer, encode, file};
 use nexus_tests::{Home, Http, Node, Random, widened};
 use serde::Deserialize;
@@ -392,4 +393,19 @@ fn a_split_tree_answers_like_a_plain_one() {
     if !is_replay {
         check_successes(&plan, &succeeded);
     }
+}
+
+/// The router would forward such an operation to one zone, and silently omit the others.
+#[test]
+fn every_operation_that_fans_out_has_a_method_in_the_router() {
+    let fanning = catalog()
+        .iter()
+        .filter(|it| it.policy.at_mount == AtMount::FansOut);
+    let mut names = Vec::from_iter(fanning.map(|it| it.row.name));
+    assert!(names.contains(&"list"));
+    names.retain(|name| !ROUTED_OPERATIONS.contains(name));
+    assert!(
+        names.is_empty(),
+        "add {names:?} to `handlers!` in nexus-federation"
+    );
 }

@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 
 use super::team::{Team, ok, paste_redo, report};
 
-/// With their long paths, this many changes exceed the size limit of a log record.
-const FILES: usize = 5000;
-const BATCH: usize = 1000;
+/// The paths of this many files exceed the 16 MiB of a log record. A job needs three commits for them.
+const FILES: usize = 4200;
+const BATCH: usize = 700;
 
 fn path(number: usize) -> String {
-    let folders = format!("/{}", "d".repeat(250)).repeat(15);
+    let folders = format!("/{}", "d".repeat(253)).repeat(16);
     format!("/big{folders}/{number}")
 }
 

@@ -520,15 +520,16 @@ fn sites_converge_and_lose_nothing() {
 
 #[test]
 fn each_check_notices_a_broken_rule() {
-    for (rule, complaint) in [
-        (Rule::RankDecides, "equal vectors have different trees"),
-        (Rule::SeenStaysDeleted, "a deleted content has returned"),
-        (Rule::EditBeatsDelete, "an acknowledged line is missing"),
-        (Rule::RestrictionComesFirst, "a secret is exposed"),
+    // Each search starts at a seed that is known to notice, and tries all others if that one does not.
+    for (rule, first, complaint) in [
+        (Rule::RankDecides, 0, "equal vectors have different trees"),
+        (Rule::SeenStaysDeleted, 76, "a deleted content has returned"),
+        (Rule::EditBeatsDelete, 10, "an acknowledged line is missing"),
+        (Rule::RestrictionComesFirst, 530, "a secret is exposed"),
     ] {
         BROKEN.set(Some(rule));
         // A broken rule may also trip an assertion of the disk.
-        let mut failures = (0..1_000).filter_map(|seed| {
+        let mut failures = (first..1_000).chain(0..first).filter_map(|seed| {
             std::panic::catch_unwind(|| World::new(seed).run())
                 .ok()?
                 .err()

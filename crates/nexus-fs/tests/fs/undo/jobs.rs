@@ -11,7 +11,9 @@ use super::common::{Entry, World, everything, of, refused, remove, rename};
 use crate::costs::limited_store;
 use crate::support::{memory_stores, put, text};
 
-const FILES: usize = 90;
+/// The changes to this many files fill more than one page of the log.
+const MANY: usize = 90;
+const FEW: usize = 36;
 
 /// Fails after each commit, as a crash or a full disk would.
 #[derive(Default)]
@@ -73,9 +75,10 @@ async fn state(world: &World) -> Vec<Entry> {
 }
 
 /// Returns a zone in which we have done much, with the state and the revision before that.
-async fn damaged() -> (World, Vec<Entry>, u64) {
+/// A job takes about eight commits to revert it.
+async fn damaged(files: usize) -> (World, Vec<Entry>, u64) {
     let metastore = limited_store(Limits {
-        txn_items_max: 1_000,
+        txn_items_max: files * 100 / 9,
         ..Limits::STANDARD
     });
     let world = World::on(Stores {
@@ -84,7 +87,7 @@ async fn damaged() -> (World, Vec<Entry>, u64) {
     })
     .await;
     for top in ["singly", "whole", "moved", "saved", "replaced"] {
-        for number in 0..FILES {
+        for number in 0..files {
             put(
                 &world.others,
                 &format!("/{top}/{}/{number}", number % 3),
@@ -96,7 +99,7 @@ async fn damaged() -> (World, Vec<Entry>, u64) {
     let (before, point) = (state(&world).await, world.others.revision().await.unwrap());
     let ours = &world.ours;
     remove(ours, "/replaced").await;
-    for number in 0..FILES {
+    for number in 0..files {
         let file = |top: &str| format!("/{top}/{}/{number}", number % 3);
         remove(ours, &file("singly")).await;
         put(ours, &file("moved"), "edited").await;
@@ -115,7 +118,7 @@ async fn damaged() -> (World, Vec<Entry>, u64) {
 #[tokio::test]
 async fn a_job_that_is_interrupted_after_every_commit_reverts_everything_and_is_redone() {
     for restores in [false, true] {
-        let (world, before, point) = damaged().await;
+        let (world, before, point) = damaged(MANY).await;
         let after = state(&world).await;
         let error = refused(world.others.undo(of("ours")).await, Kind::LimitExceeded);
         assert!(error.fact(NEEDS_JOB).is_some(), "{error}");
@@ -144,7 +147,7 @@ async fn a_job_that_is_interrupted_after_every_commit_reverts_everything_and_is_
 
 #[tokio::test]
 async fn a_conflict_stops_a_job_before_its_first_commit() {
-    let (world, ..) = damaged().await;
+    let (world, ..) = damaged(FEW).await;
     put(&world.others, "/saved/0/0", "theirs").await;
     let report = Job::Undo("ours")
         .step(&world.others, &Interrupting::default())
@@ -155,7 +158,7 @@ async fn a_conflict_stops_a_job_before_its_first_commit() {
 #[tokio::test]
 async fn what_others_write_during_a_job_is_kept() {
     for restores in [false, true] {
-        let (world, _, point) = damaged().await;
+        let (world, _, point) = damaged(FEW).await;
         let job = if restores {
             Job::Restore(point)
         } else {

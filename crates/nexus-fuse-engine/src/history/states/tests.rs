@@ -59,14 +59,13 @@ fn states_are_held_while_the_kernel_knows_them() {
     let gone = states.get(number(unknown), Ino(7)).err().unwrap();
     assert_eq!(gone.kind(), Kind::Conflict);
     states.forgotten(ino, 1);
-    for point in STATES_MAX + 2..3 * STATES_MAX {
+    for point in STATES_MAX + 2..2 * STATES_MAX + 2 {
         insert(point).unwrap();
     }
     assert!(states.get(number(known), Ino(7)).is_ok());
     states.forgotten(ino, 1);
-    for point in 3 * STATES_MAX..4 * STATES_MAX {
-        insert(point).unwrap();
-    }
+    // It is now the oldest state, so it is the next to go.
+    insert(2 * STATES_MAX + 2).unwrap();
     assert!(states.get(number(known), Ino(7)).is_err());
 }
 
