@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::codec::EncodeBuf;
 
-use crate::operations::TABLE;
+use crate::operations::table;
 
 pub mod schemas;
 
@@ -25,7 +25,7 @@ pub const WRONG_JSON: &str = "the request is not valid JSON for this operation";
 /// Returns all operations that can be called by name.
 #[must_use]
 pub fn catalog() -> &'static [Served] {
-    &TABLE.catalog.0
+    &table().catalog.0
 }
 
 /// An operation with its codecs. A codec is `None` if the operation is not offered in that

@@ -9,7 +9,7 @@ use nexus_service_api::{Context, KeyService};
 
 use crate::cost::Cost;
 use crate::errors::offered;
-use crate::operations::TABLE;
+use crate::operations::table;
 use crate::reach::reach_of;
 use crate::{ServedZone, Services};
 
@@ -55,7 +55,7 @@ impl Dispatcher for Local {
 
 impl Local {
     pub(crate) fn run<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
-        let Some(handler) = TABLE.handler(&request) else {
+        let Some(handler) = table().handler(&request) else {
             let error = Error::unsupported("this server does not support the operation");
             let error = error.with("operation", request.row.name);
             return Box::pin(std::future::ready(Err(error)));

@@ -5,7 +5,7 @@
 
 use std::any::TypeId;
 use std::collections::HashMap;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -59,7 +59,13 @@ use changes::write_options;
 pub(crate) use erase::erase_derived;
 pub(crate) use keys::to_new_key;
 
-pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
+pub(crate) fn table() -> &'static Table {
+    // A static is always compiled, so a `LazyLock` would put every operation into the unit tests.
+    static TABLE: OnceLock<Table> = OnceLock::new();
+    TABLE.get_or_init(all_operations)
+}
+
+fn all_operations() -> Table {
     let mut table = Table::default();
     files::serve(&mut table);
     content::serve(&mut table);
@@ -99,7 +105,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     sandboxes::serve(&mut table);
     automation::serve_at_sites(&mut table);
     table
-});
+}
 
 type Handler = dyn Fn(Call, AnyRequest) -> BoxFuture<'static, Result<AnyAnswer>> + Send + Sync;
 
