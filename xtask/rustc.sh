@@ -3,11 +3,12 @@
 # profile can neither pass these options nor tell a library from its tests.
 # It needs bash, because dash drops variables such as CARGO_BIN_EXE_nexus-node.
 shopt -s extglob
-# For a crate of the workspace, cargo runs this script through itself. A query of the compiler names no crate.
+# For a crate of the workspace, cargo runs this script through itself. Cargo and build scripts also
+# use it to probe the compiler, and then name no crate.
 [[ $1 == "$0" || ! $CARGO_CRATE_NAME ]] && exec "$@"
 
 # Each of these sets of LLVM passes makes faster code than the one before, and takes longer. All need
-# the whole crate in one unit. The first leaves so much less code that it takes no time in all.
+# the whole crate in one unit. The first pays for itself, because it leaves less code to generate.
 shrink=('-Cpasses=function(sroa,simplifycfg),mergefunc')
 inline=(-Cllvm-args=-inline-threshold=50
   '-Cpasses=function(sroa,simplifycfg),cgscc(inline,function(sroa,instsimplify,simplifycfg)),globaldce,mergefunc')

@@ -41,7 +41,7 @@ const framesPerSecond = (page, selector) =>
   });
 
 const rows = {};
-const page = await openConsole(node);
+const page = await openConsole(node, { reducedMotion: "no-preference" });
 for (const [column, divisor] of Object.entries({ small: 100, large: 1 })) {
   const note = (row, value) => Object.assign(rows, { [row]: { ...rows[row], [column]: value } });
   await page.goto("about:blank");

@@ -80,6 +80,10 @@ fn a_large_undo_by_an_ordinary_key_survives_a_kill_and_has_one_redo() {
     assert_eq!(files(&ann), 1);
     paste_redo(&ann, &printed);
     assert_eq!(files(&ann), FILES + 1);
+
+    let removed = report(&ann, "rm -r /big", 0)["revision"].as_u64().unwrap();
+    ok(&ann, &format!("restore /big --to {}", removed - 1));
+    assert_eq!(files(&ann), FILES + 1);
 }
 
 #[test]
