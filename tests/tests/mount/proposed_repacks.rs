@@ -44,8 +44,7 @@ fn accept(before: &str, agent: &str, bob: &str, repair: &str, commits: &str) {
 
 #[test]
 fn a_packed_branch_overrides_no_commit_and_is_not_overridden() {
-    // No object is old enough to prune, and the search for one is slow in a proposing mount.
-    let agent_packs = format!("{AGENT}; git gc -q --no-prune");
+    let agent_packs = format!("{AGENT}; git gc -q");
     let bob_packs = format!("{BOB}; git gc -q");
     for (before, agent, bob) in [
         ("git gc -q", AGENT, bob_packs.as_str()),
