@@ -13,17 +13,17 @@ shrink=('-Cpasses=function(sroa,simplifycfg),mergefunc')
 inline=(-Cllvm-args=-inline-threshold=50
   '-Cpasses=function(sroa,simplifycfg),cgscc(inline,function(sroa,instsimplify,simplifycfg)),globaldce,mergefunc')
 # A crate can inline a generic function only if it has its own instance.
-hot=(-Zshare-generics=no "${inline[@]/sroa,instsimplify/sroa,memcpyopt,sroa,instsimplify}")
+hot=(-Zshare-generics=no -Cllvm-args=-inline-threshold=50
+  '-Cpasses=function(sroa,simplifycfg),cgscc(inline,function(sroa,memcpyopt,sroa,instsimplify,simplifycfg)),globaldce,mergefunc')
 
 case " $* " in
-  *" --crate-type proc-macro "*) kind=macro ;;
   *" --cap-lints "*) kind=dependency ;;
-  *" --crate-type lib "*) kind=library ;;
+  *" --crate-type "@(lib|proc-macro)" "*) kind=library ;;
   *) kind=program ;;
 esac
 
 case $kind:$CARGO_CRATE_NAME in
-  macro:* | *:build_script_*) options=() ;;
+  *:build_script_*) options=() ;;
   # Nexus uses little of these, and this compiles only what it uses.
   dependency:@(aws_sdk_*|azure_storage_blob|google_cloud_*|moxcms|protobuf|read_fonts|skrifa|ttf_parser|wasmprinter))
     options=(-Zhint-mostly-unused "${shrink[@]}") ;;
@@ -37,15 +37,15 @@ case $kind:$CARGO_CRATE_NAME in
   library:*) options=("${inline[@]}") ;;
   *) options=("${shrink[@]}") ;;
 esac
-# One unit would defeat an incremental build.
-if [[ $options && " $* " != *" "@(opt-level|incremental)=* ]]; then
+# One unit would defeat an incremental build. Macros, like build scripts, are not run by the tests.
+if [[ $options && " $* " != *" "@(opt-level=|incremental=|"--crate-type proc-macro ")* ]]; then
   [[ $options == -Z* ]] && export RUSTC_BOOTSTRAP=$CARGO_CRATE_NAME
   set -- "$@" -Ccodegen-units=1 "${options[@]}"
 fi
 
 lint=clippy-driver
-[[ " $* " == *" --cap-lints "* ]] && lint=
 case $kind in
+  dependency) lint= ;;
   # A library that has unit tests is linted when they are compiled.
   library) grep -q '^test = false' "$CARGO_MANIFEST_PATH" || lint= ;;
   # A position-independent node applies a million relocations at each start.

@@ -5,6 +5,17 @@ use std::process::Command;
 
 use nexus_tests::{Home, Node, Process, WAIT_MAX, python_with_client, run};
 
+/// Returns a Python whose client connects to `node` as its administrator.
+fn python_for(node: &Node<'_>) -> Command {
+    let mut python = Command::new(python_with_client());
+    python
+        .env("NEXUS_URL", node.url())
+        .env("NEXUS_API_KEY", node.key())
+        // The first script compiles the client and its libraries for all the others.
+        .env_remove("PYTHONDONTWRITEBYTECODE");
+    python
+}
+
 /// Runs a script from `tests/python` against a new node. If the script fails, the test shows its
 /// output.
 #[track_caller]
@@ -15,13 +26,8 @@ fn passes(script: &str) {
 #[track_caller]
 pub(crate) fn passes_on(node: &Node<'_>, script: &str) {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("python");
-    let mut python = Command::new(python_with_client());
-    python
-        .env("NEXUS_URL", node.url())
-        .env("NEXUS_API_KEY", node.key())
-        // The first script compiles the client and its libraries for all the others.
-        .env_remove("PYTHONDONTWRITEBYTECODE")
-        .arg(scripts.join(script));
+    let mut python = python_for(node);
+    python.arg(scripts.join(script));
     Process::start(&mut python).wait_for_line("that all is well", WAIT_MAX, |line| {
         (line == "all checks passed").then_some(())
     });
@@ -95,15 +101,7 @@ fn the_examples_of_the_documents_work() {
     let page = std::fs::read_to_string(page).expect("it can be read");
     let examples = page.split("```python\n").skip(1);
     let examples = examples.filter_map(|rest| Some(rest.split_once("```")?.0));
-    let said = examples.map(|example| {
-        let mut python = Command::new(python_with_client());
-        python
-            .env("NEXUS_URL", node.url())
-            .env("NEXUS_API_KEY", node.key())
-            .env_remove("PYTHONDONTWRITEBYTECODE")
-            .args(["-c", example]);
-        run(&mut python).trim().to_owned()
-    });
-    let said: Vec<String> = said.collect();
+    let said = examples.map(|example| run(python_for(&node).args(["-c", example])));
+    let said: Vec<String> = said.map(|output| output.trim().to_owned()).collect();
     assert_eq!(said, ["call Bob", "b'call Ada'"]);
 }
