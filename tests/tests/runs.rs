@@ -15,6 +15,7 @@ mod by_file;
 mod databases;
 mod git;
 mod git_model;
+mod groups;
 mod harm;
 mod in_place;
 mod in_place_git;

@@ -129,6 +129,11 @@ impl FileState {
         self.mode & !other.mode & 0o044 != 0
     }
 
+    /// Returns the mode with no more for the group than for others.
+    pub(crate) fn mode_for_any_group(&self) -> u32 {
+        self.mode & (0o7707 | self.mode << 3 & 0o070)
+    }
+
     pub(crate) fn has_permissions_of(&self, other: &Self) -> bool {
         self.mode == other.mode && self.has_lists_of(other)
     }

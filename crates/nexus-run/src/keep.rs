@@ -16,7 +16,7 @@ use crate::file_state::{Body, is_directory};
 use crate::files::real;
 use crate::git;
 use crate::journal::Record;
-use crate::paths::AnyPath;
+use crate::paths::{AnyPath, and_more};
 use crate::run::{Keep, Run, Selection};
 use crate::stage::Change;
 
@@ -359,9 +359,25 @@ impl Run {
             not_empty: shown(&plan.not_empty),
             skipped: shown(&plan.skipped),
             conflicts,
+            notes: Vec::from_iter(self.note_new_owner(&plan.steps)),
             in_place: self.is_in_place(),
             ..Outcome::default()
         }
+    }
+
+    /// Says so if steps write files of other users, because only root can give them back.
+    fn note_new_owner(&self, steps: &[Change]) -> Option<String> {
+        let me = Some(rustix::process::geteuid()).filter(|me| !me.is_root())?;
+        let mut taken = steps.iter().filter(|step| {
+            let file = step.to.as_ref().filter(|it| it.is_file());
+            file.is_some_and(|it| it.uid != me.as_raw()) && git::directory_of(&step.path).is_none()
+        });
+        let shown = self.shown(&taken.next()?.path);
+        let more = and_more(taken.count());
+        Some(format!(
+            "{shown}{more} is another user's file, and writing it makes it yours; it also loses its group, unless you \
+             are a member"
+        ))
     }
 
     /// Preserves the real files that the steps replace or remove.

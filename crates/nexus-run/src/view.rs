@@ -16,6 +16,7 @@ use std::time::Duration;
 use fuser::{Errno, FileAttr};
 
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
+use crate::files::access_lists::AccessLists;
 use crate::files::real;
 use crate::journal::Record;
 use crate::paths::parent;
@@ -33,6 +34,7 @@ mod filesystem;
 mod listing;
 mod masks;
 mod nodes;
+mod originals;
 mod prefetching;
 mod repositories;
 mod requests;
@@ -74,6 +76,7 @@ pub(crate) struct View {
     /// The contents that no point refers to, which can be written in place.
     fresh: HashSet<Content>,
     successors: successors::Successors,
+    originals: originals::Originals,
     masks: masks::Masks,
     /// A cache of recently used open files.
     open: HashMap<Ino, Arc<File>>,
@@ -162,6 +165,7 @@ impl View {
             uses: prefetching::Uses::default(),
             fresh: HashSet::new(),
             successors: successors::Successors::default(),
+            originals: originals::Originals::default(),
             masks: masks::Masks::default(),
             open: HashMap::new(),
             listings: HashMap::new(),
@@ -305,7 +309,6 @@ impl View {
         lasts: Duration,
     ) -> Done<Cached<Option<FileAttr>>> {
         let mut attributes = self.attributes(path, shown)?;
-        self.masks.note(path, shown, &attributes);
         let lasts = if self.is_uncached(path, attributes.kind) {
             UNCACHED
         } else {
@@ -319,7 +322,18 @@ impl View {
             _ => &[],
         };
         attributes.ino = self.nodes.hold(path, names, &attributes, lasts);
+        self.note_source(path, shown, &attributes);
         Ok((Some(attributes), lasts))
+    }
+
+    /// Remembers the access control lists of an entry that the command is shown, and may copy.
+    fn note_source(&mut self, path: &Path, entry: &VisibleEntry, shown: &FileAttr) {
+        let lists = match entry {
+            VisibleEntry::Real(found) => AccessLists::of(path, found.is_dir()),
+            VisibleEntry::Staged(it) => it.access_lists.as_deref().cloned().unwrap_or_default(),
+        };
+        self.masks.note(shown, &lists);
+        self.originals.note(shown, lists);
     }
 
     fn forget(&mut self, ino: Ino, lookups: u64) {
@@ -337,7 +351,7 @@ impl View {
         }
     }
 
-    fn get_attributes(&self, ino: Ino) -> Done<Cached<FileAttr>> {
+    fn get_attributes(&mut self, ino: Ino) -> Done<Cached<FileAttr>> {
         let ((path, shown), node) = (self.of(ino)?, self.nodes.get(ino)?);
         let mut attributes = self.attributes(&path, &shown)?;
         if attributes.kind != node.kind {
@@ -347,7 +361,9 @@ impl View {
         if node.orphan.is_some() {
             attributes.nlink = 0;
         }
-        Ok((attributes, node.lasts))
+        let lasts = node.lasts;
+        self.note_source(&path, &shown, &attributes);
+        Ok((attributes, lasts))
     }
 
     fn read_link(&self, ino: Ino) -> Done<PathBuf> {

@@ -101,16 +101,43 @@ fn a_new_file_with_the_path_and_mode_of_another_gets_its_list() {
     ));
 }
 
-/// The entry with the tag 4 has the permission bits of the owning group.
 #[test]
-fn a_copy_does_not_give_its_group_the_access_of_a_mask() {
+fn a_copy_gets_the_lists_that_it_gets_on_a_disk() {
     Desk::with(PROJECT).sh(&format!(
-        r#"{ACL} acl src; acl src/notes; echo old > over
-        group() {{ python3 -c 'import os, struct, sys
-print(*[(tag, bits) for tag, bits, _ in struct.iter_unpack("<HHi", os.getxattr(sys.argv[1], "system.posix_acl_access")[4:])][1:3])' "$1"; }}
-        nexus run --name r -- sh -ec 'cp -a src copy; cp -a src/notes over; chmod 660 src/code; touch own; chmod 640 own'
-        nexus run keep r; same "$(group copy) $(group copy/notes) $(group over)" "(4, 0) (16, 7) (4, 0) (16, 6) (4, 0) (16, 6)"
-        for path in copy/code src/code own; do refused "No data available" listed $path; done"#
+        r#"{ACL} acl src; acl src/notes; chmod 660 src/code; echo old > over; chmod 660 over
+        mkdir team; inherit team; echo open > team/over; echo secret > team/denied
+        python3 -c 'import os, struct
+entries = [(1, 6, -1), (2, 0, 1234), (4, 4, -1), (16, 4, -1), (32, 4, -1)]
+os.setxattr("team/denied", "system.posix_acl_access", b"\2\0\0\0" + b"".join(struct.pack("<HHi", *it) for it in entries))'
+        work='cp -a src copy; cp -a src/notes over; cp -p src/code plain; touch own; chmod 640 own
+            cp -a team/denied team/copy; cp -p team/denied team/over
+            sed -i s/mine/edited/ src/notes; cp -p src/notes new; mv new src/code'
+        cp -a . $DESK/disk; (cd $DESK/disk; sh -ec "$work")
+        nexus run --name r -- sh -ec "$work"; nexus run keep r
+        same "$(lists)" "$(cd $DESK/disk; lists)""#
+    ));
+}
+
+/// The entry with the tag 4 has the permission bits of the owning group, and that with the tag 16 is the mask.
+#[test]
+fn a_copy_whose_source_is_uncertain_does_not_give_its_group_the_access_of_a_mask() {
+    Desk::with("echo a > a; echo b > b; touch -r a b; chmod 660 b; echo c > c; mkdir team").sh(&format!(
+        r#"{ACL} acl a; inherit team; echo old > over
+        entries() {{ python3 -c 'import os, struct, sys
+print(*[it[:2] for it in struct.iter_unpack("<HHi", os.getxattr(sys.argv[1], "system.posix_acl_access")[4:])])' "$1"; }}
+        nexus run --name r -- sh -ec 'ls -l a b; cp -p b alike; cp --preserve=mode a over; cp -p c team; cp -p c plain'
+        nexus run keep r; refused "No data available" listed plain
+        for path in alike over; do same "$(entries $path)" "(1, 6) (4, 0) (16, 6) (32, 0)"; done"#
+    ));
+}
+
+#[test]
+fn a_run_in_place_reports_a_new_list_of_the_project_folder() {
+    Desk::with(PROJECT).sh(&format!(
+        r#"cat > $DESK/script <<'END'
+{ACL} acl .
+END
+        nexus run --in-place -- sh $DESK/script 2>&1 | grep 'has other permissions or owners now'"#
     ));
 }
 

@@ -91,7 +91,7 @@ fn a_command_sees_no_other_process_and_leaves_none() {
 }
 
 /// Runs `$DESK/script` as a user other than root, who has a second group and a `/dev/fuse` of their own.
-const AS_USER: &str = "mkdir $DESK/dev
+pub(super) const AS_USER: &str = "mkdir $DESK/dev
     unshare --mount sh -ec 'mount -t tmpfs none $DESK/dev; mknod -m 666 $DESK/dev/fuse c 10 229; mount --bind $DESK/dev/fuse /dev/fuse
         PATH=/usr/bin:/bin setpriv --reuid 4242 --regid 4242 --groups 4243 sh -e $DESK/script'";
 

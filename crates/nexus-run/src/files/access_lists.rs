@@ -68,6 +68,17 @@ impl AccessLists {
         (mode & (0o7000 | owner << 6 | group << 3 | others), lists)
     }
 
+    /// Replaces a list that differs from the other's by one that names nobody, and gives the group what both do.
+    pub(crate) fn narrow_to(&mut self, other: &Self) {
+        if self.default != other.default {
+            self.default.clear();
+        }
+        if self.access == other.access {
+            return;
+        }
+        self.limit_group(self.group_bits().unwrap_or(7) & other.group_bits().unwrap_or(7));
+    }
+
     /// Returns the permission bits of the owning group, if there is a list.
     pub(crate) fn group_bits(&self) -> Option<u8> {
         bits_of(&self.access, GROUP)

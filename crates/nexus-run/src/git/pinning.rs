@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io::{self, BufRead, ErrorKind, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -251,11 +252,15 @@ impl Run {
         time: i64,
         states: &mut BTreeMap<PathBuf, Option<FileState>>,
     ) -> io::Result<()> {
-        let state = |body, mode| FileState {
+        let group = |path: &Path| {
+            let nearest = path.ancestors().find_map(|it| it.symlink_metadata().ok());
+            nearest.map_or(rustix::process::getegid().as_raw(), |it| it.gid())
+        };
+        let state = |path: &Path, body, mode| FileState {
             body,
             mode,
             uid: rustix::process::geteuid().as_raw(),
-            gid: rustix::process::getegid().as_raw(),
+            gid: group(path),
             modified: time,
             accessed: None,
             access_lists: None,
@@ -281,13 +286,13 @@ impl Run {
             };
             read = rest.get(1..).unwrap_or_default();
             let old = if *mode == SYMLINK {
-                state(Body::Link(OsStr::from_bytes(bytes).into()), 0o777)
+                state(path, Body::Link(OsStr::from_bytes(bytes).into()), 0o777)
             } else {
                 let content = self.contents.create_by(|file| {
                     file.write_all(bytes)?;
                     file.set_modified(clock::time(time))
                 })?;
-                state(Body::Staged(content), mode & 0o777)
+                state(path, Body::Staged(content), mode & 0o777)
             };
             states.insert(path.clone(), Some(old));
             for above in parent(path)
@@ -295,7 +300,7 @@ impl Run {
                 .take_while(|above| !real::is_directory(above))
             {
                 if self.state.stage.get(above).is_none() {
-                    states.insert(above.to_owned(), Some(state(Body::Directory, 0o755)));
+                    states.insert(above.to_owned(), Some(state(above, Body::Directory, 0o755)));
                 }
             }
         }

@@ -35,6 +35,8 @@ const CHANGED: &str = "changed, and a drop cannot restore it";
 const REMOVED: &str =
     "was removed, and a drop cannot restore it; if it was moved, keep its new path before you drop";
 const MOVED_IN: &str = "seems to have been moved from an unprotected place, so a drop leaves it";
+const OTHER_PERMISSIONS: &str =
+    "has other permissions or owners now, and a drop cannot restore them";
 const UNREADABLE: &str = "could not be listed, so the changes in it are unknown";
 
 pub(crate) struct Recorder<'a> {
@@ -42,6 +44,8 @@ pub(crate) struct Recorder<'a> {
     baseline: Baseline,
     /// When a killed command was last known to be alive. Later changes may be the user's.
     last_alive: Option<i64>,
+    /// The project folder itself before the command, if known. The baseline has only its contents.
+    top: Option<FileState>,
 }
 
 impl<'a> Recorder<'a> {
@@ -57,7 +61,9 @@ impl<'a> Recorder<'a> {
         }
         let mut baseline = run.open_baseline()?;
         baseline.start(&run.name, &run.state.stage)?;
+        let project = &run.state.project;
         Ok(Self {
+            top: real::thing(project).could_not("inspect a directory", project)?,
             run,
             baseline,
             last_alive: None,
@@ -101,6 +107,12 @@ impl<'a> Recorder<'a> {
         let repository = repository_outside(&self.run.state.project);
         changed.extend(repository.filter(|it| any_below(it, is_recent)));
         self.warn(&changed, CHANGED)?;
+        let project = self.run.state.project.clone();
+        if let (Some(before), Ok(Some(now))) = (&self.top, real::thing(&project))
+            && !(before.has_permissions_of(&now) && (before.uid, before.gid) == (now.uid, now.gid))
+        {
+            self.warn(&[project], OTHER_PERMISSIONS)?;
+        }
         let left = leave(self.run)?;
         self.baseline.release();
         Ok(left)
@@ -372,6 +384,7 @@ impl Run {
         let text = format!("{text}; changes that you made afterwards are listed too");
         let recorder = Recorder {
             last_alive: Some(baseline.last_alive()?),
+            top: None,
             baseline,
             run: self,
         };

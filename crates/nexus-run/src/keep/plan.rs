@@ -329,11 +329,14 @@ fn decide(
     })
 }
 
-/// Returns whether an entry has been made private, has another access control list or, if `from` is a real file, has
-/// been made executable or the reverse. The entry may live on under another name, which would have the old permissions.
-/// Some filesystems make every file executable.
+/// Returns whether an entry has been made private, has been taken from its group, has another access control list or,
+/// if `from` is a real file, has been made executable or the reverse. The entry may live on under another name, which
+/// would have the old permissions. Some filesystems make every file executable.
 fn has_other_mode(from: &FileState, found: &FileState) -> bool {
+    // An entry that a keep could not give its owner may lack its group, too.
+    let has_other_group = from.uid == found.uid && from.gid != found.gid;
     from.is_more_readable_than(found)
+        || has_other_group && from.mode != from.mode_for_any_group()
         || !from.has_lists_of(found)
         || from.stamp().is_some() && from.git_mode() != found.git_mode()
 }

@@ -248,7 +248,8 @@ impl Run {
             plan = forced?;
         }
         let mut outcome = self.outcome(&plan, on_conflict);
-        outcome.notes = self.repository_notes(&plan, outcome.applied, is_drop);
+        let notes = self.repository_notes(&plan, outcome.applied, is_drop);
+        outcome.notes.extend(notes);
         if !outcome.applied {
             return Ok(outcome);
         }

@@ -214,8 +214,8 @@ impl Writer<'_> {
                 if let Some(lists) = states.find_map(|it| it.access_lists.as_ref()) {
                     lists.set_on(&draft, false)?;
                 }
-                give(here, draft_name.as_ref(), thing)?;
-                fs::fchmod(&file, mode)?;
+                let mode = give(here, draft_name.as_ref(), thing)?;
+                fs::fchmod(&file, Mode::from_raw_mode(mode))?;
                 if flushes {
                     file.sync_all()?;
                 }
@@ -337,8 +337,8 @@ fn close(step: &Change, to: &FileState) -> io::Result<()> {
     if let Some(lists) = &to.access_lists {
         lists.set_on(path, true)?;
     }
-    give(&real::handle(parent(path))?, name(path), to)?;
-    set_mode(path, to.mode | inherited)
+    let mode = give(&real::handle(parent(path))?, name(path), to)?;
+    set_mode(path, mode | inherited)
 }
 
 /// Lets another user's directory stay as it is if the run has created it again, as `git switch` does. That is an error
@@ -361,16 +361,21 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     )?)
 }
 
-/// Sets the owner and group of an entry, as far as this user is permitted to.
-fn give(directory: &File, name: &OsStr, thing: &FileState) -> io::Result<()> {
-    let (me, mine) = (rustix::process::geteuid(), rustix::process::getegid());
-    let uid = Some(Uid::from_raw(thing.uid)).filter(|uid| *uid != me && me.is_root());
-    let gid = Some(Gid::from_raw(thing.gid)).filter(|gid| *gid != mine);
+/// Sets the owner and group of an entry, as far as this user is permitted to. Returns the mode for the entry, which
+/// does not give another group the access that was meant for its own.
+fn give(directory: &File, name: &OsStr, thing: &FileState) -> io::Result<u32> {
+    let found = fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
+    let is_root = rustix::process::geteuid().is_root();
+    let uid = (is_root && found.st_uid != thing.uid).then(|| Uid::from_raw(thing.uid));
+    let gid = (found.st_gid != thing.gid).then(|| Gid::from_raw(thing.gid));
     if uid.is_none() && gid.is_none() {
-        return Ok(());
+        return Ok(thing.mode);
     }
     match fs::chownat(directory, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW) {
-        Err(Errno::PERM | Errno::INVAL) => Ok(()),
-        given => Ok(given?),
+        Ok(()) => Ok(thing.mode),
+        Err(Errno::PERM | Errno::ACCESS | Errno::INVAL | Errno::NOTSUP | Errno::NOSYS) => {
+            Ok(gid.map_or(thing.mode, |_| thing.mode_for_any_group()))
+        }
+        Err(error) => Err(error.into()),
     }
 }

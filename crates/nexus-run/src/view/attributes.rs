@@ -107,11 +107,16 @@ impl Owners {
         }
     }
 
+    /// Returns whether the user belongs to a group, and so cannot tell it from their other groups in the view.
+    pub(super) fn shows_as_own(&self, gid: u32) -> bool {
+        self.uid != 0 && (gid == self.gid || self.groups.contains(&gid))
+    }
+
     fn present(&self, attributes: &mut FileAttr, is_allowed: impl Fn() -> bool) {
         if self.uid == 0 {
             return;
         }
-        let is_member = attributes.gid == self.gid || self.groups.contains(&attributes.gid);
+        let is_member = self.shows_as_own(attributes.gid);
         let may = (attributes.perm >> if is_member { 3 } else { 0 }) & 0o7;
         if attributes.uid != self.uid && (may & 0o2 != 0 || is_allowed()) {
             (attributes.uid, attributes.perm) = (self.uid, attributes.perm & !0o700 | may << 6);

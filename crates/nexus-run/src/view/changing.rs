@@ -67,7 +67,8 @@ impl View {
                 copy: self.run.contents.save(path, before)?,
             };
         }
-        self.successors.pass_on(path, &entry, now.as_mut());
+        self.successors
+            .pass_on(path, &entry, now.as_mut(), &self.owners);
         (entry.now, entry.placeholder) = (now, false);
         Ok(Set::new(path, entry))
     }
@@ -393,20 +394,27 @@ impl View {
         Ok(self.keep_open(ino, self.run.contents.open_to_write(content)?))
     }
 
+    fn truncate(&mut self, ino: Ino, size: u64) -> Done<()> {
+        let bytes = if size == 0 {
+            Bytes::Discarded
+        } else {
+            Bytes::Taken
+        };
+        let file = self.fresh_content(ino, Action::Write, bytes)?;
+        self.run.contents.resize(&file, |_| size)?;
+        Ok(file.set_len(size)?)
+    }
+
     pub(super) fn set_attributes(&mut self, ino: Ino, set: &Attributes) -> Done<Cached<FileAttr>> {
         if let Some(size) = set.size {
-            let bytes = if size == 0 {
-                Bytes::Discarded
-            } else {
-                Bytes::Taken
-            };
-            let file = self.fresh_content(ino, Action::Write, bytes)?;
-            self.run.contents.resize(&file, |_| size)?;
-            file.set_len(size)?;
+            self.truncate(ino, size)?;
         }
         let (shown, _) = self.get_attributes(ino)?;
         let is_file = shown.kind == fuser::FileType::RegularFile;
         let sets_times = set.modified.or(set.accessed).is_some();
+        if set.modified.is_some() && self.is_written(ino)? {
+            self.originals.note_copy(ino);
+        }
         if sets_times && is_file {
             let times = FileTimes::new()
                 .set_modified(set.modified.map_or(shown.mtime, clock::time))
@@ -422,9 +430,17 @@ impl View {
             set.uid.filter(|uid| *uid != shown.uid),
             set.gid.filter(|gid| *gid != shown.gid),
         );
+        let source = self.originals.lists_for(&FileAttr {
+            mtime: set.modified.map_or(shown.mtime, clock::time),
+            perm: mode.map_or(shown.perm, |mode| mode as u16),
+            ..shown
+        });
+        let is_unrelated = source.is_none();
+        // The copy of an entry without lists keeps those that it has inherited.
+        let lists = source.filter(|it| **it != AccessLists::default()).cloned();
         let did = match () {
             () if uid.or(gid).is_some() => Action::Chown,
-            () if mode.is_some() => Action::Chmod,
+            () if mode.is_some() || lists.is_some() => Action::Chmod,
             () if sets_times && !is_file => Action::Touch,
             () => return self.get_attributes(ino),
         };
@@ -446,10 +462,25 @@ impl View {
             ..self.copy_up(&path, old.clone())?
         };
         let staged = self.run.state.stage.get(&path);
-        if mode.is_some() && staged.is_some_and(|it| is_file || it.before.is_none()) {
+        let may_be_copy = staged.is_some_and(|it| is_file || it.before.is_none());
+        if let Some(lists) = lists {
+            new.access_lists = Some(lists.into());
+            self.successors.exclude(&new);
+        } else if mode.is_some() && may_be_copy && is_unrelated {
             self.masks.limit(&mut new);
         }
         self.replace(ino, &old, new, did, Bytes::Taken)?;
         self.get_attributes(ino)
+    }
+
+    /// Returns whether an inode is a file that the command has just written, or a directory that the run has made.
+    fn is_written(&self, ino: Ino) -> Done<bool> {
+        let Some(entry) = self.run.state.stage.get(&self.nodes.get(ino)?.path()) else {
+            return Ok(false);
+        };
+        Ok(match entry.now.as_ref().map(|it| &it.body) {
+            Some(Body::Staged(content)) => self.fresh.contains(content),
+            _ => entry.before.is_none(),
+        })
     }
 }

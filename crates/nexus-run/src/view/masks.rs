@@ -1,15 +1,13 @@
 //! [`Masks`]: keeps a copy from giving its group what an access control list gave only to others.
 //!
-//! The group bits of an entry with a list are the list's mask. `cp -a` sets that mode on its copy, but the view cannot
-//! show it the list. An entry that gets such a mode is therefore limited to what the group had. It never gets the
-//! list itself, because its source is only a guess.
+//! The group bits of an entry with a list are the list's mask. `rsync -p` sets that mode on its copy, but the view
+//! cannot show it the list. Unless [its source is known](super::originals), an entry that gets such a mode is therefore
+//! limited to what the group had.
 
 use std::collections::HashMap;
-use std::path::Path;
 
 use fuser::{FileAttr, FileType};
 
-use super::VisibleEntry;
 use crate::file_state::FileState;
 use crate::files::access_lists::AccessLists;
 
@@ -18,18 +16,14 @@ use crate::files::access_lists::AccessLists;
 pub(super) struct Masks(HashMap<(u32, bool), u8>);
 
 impl Masks {
-    /// Notes an entry that the command has looked up.
-    pub(super) fn note(&mut self, path: &Path, entry: &VisibleEntry, shown: &FileAttr) {
+    /// Notes an entry that the command has been shown.
+    pub(super) fn note(&mut self, shown: &FileAttr, lists: &AccessLists) {
         let (mode, mask) = (u32::from(shown.perm), (shown.perm >> 3) as u8 & 7);
-        // Most modes give the group nothing that others lack, so their lists need not be read.
+        // Most modes give the group nothing that others lack.
         if u32::from(mask) & !mode == 0 {
             return;
         }
-        let group = match entry {
-            VisibleEntry::Real(_) => AccessLists::of(path, false).group_bits(),
-            VisibleEntry::Staged(it) => it.access_lists.as_ref().and_then(|it| it.group_bits()),
-        };
-        if let Some(group) = group.filter(|group| mask & !group != 0) {
+        if let Some(group) = lists.group_bits().filter(|group| mask & !group != 0) {
             let key = (mode, shown.kind == FileType::Directory);
             *self.0.entry(key).or_insert(group) &= group;
         }

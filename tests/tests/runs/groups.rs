@@ -1,0 +1,48 @@
+//! Checks that a keep, a drop and an undo never open a file to another group.
+
+use super::Desk;
+use super::borders::AS_USER;
+
+/// New files get the group 4243.
+const SHARED: &str = "chgrp 4243 .; chmod 2775 .; echo 1 > f; chmod 660 f";
+
+#[test]
+fn a_change_to_the_users_own_group_is_kept_and_outlasts_a_drop() {
+    Desk::with(SHARED).sh(
+        r#"nexus run --name r -- chgrp 0 f; nexus run keep r; same "$(stat -c %g f)" 0
+        nexus run undo r; same "$(stat -c %g f)" 4243
+        nexus run --in-place --name placed -- sh -c 'echo 2 >> f'; chgrp 0 f
+        nexus run drop placed; same "$(cat f) $(stat -c '%g %a' f)" "1 0 660""#,
+    );
+}
+
+#[test]
+fn a_move_conflicts_with_a_change_of_the_group() {
+    Desk::with(SHARED).sh(r#"nexus run --name r -- mv f g; chgrp 0 f
+        refused "changed outside the run" nexus run keep r; test ! -e g
+        chgrp 4243 f; nexus run keep r; chgrp 0 g
+        refused "changed outside the run" nexus run undo r; test ! -e f"#);
+}
+
+#[test]
+fn a_file_that_a_user_saves_anew_keeps_its_group() {
+    Desk::with(SHARED).sh(&format!(
+        r#"cp "$(command -v nexus)" $DESK/nexus; chown -R 4242:4242 $DESK; chgrp 4243 .
+        mkdir plain; chmod g-s plain; echo 1 > plain/team; chmod 640 plain/team; chown -R 4242:4243 plain
+        echo "$DESK/nexus run --name r -- sed -i s/1/2/ f plain/team; $DESK/nexus run keep r" > $DESK/script
+        {AS_USER}
+        same "$(cat f plain/team | xargs) $(stat -c '%g %a' f plain/team | xargs)" "2 2 4242 660 4243 640""#
+    ));
+}
+
+#[test]
+fn a_file_that_cannot_get_its_group_back_is_not_opened_to_another() {
+    Desk::with(SHARED).sh(&format!(
+        r#"cp "$(command -v nexus)" $DESK/nexus; chown -R 4242:4242 $DESK; chgrp 4243 .
+        chown 0:4000 f; chmod 664 f; echo 1 > own; chown 4242:4000 own; chmod 640 own
+        echo "$DESK/nexus run --in-place --name r -- rm -f f own; $DESK/nexus run drop r > $DESK/said 2>&1" > $DESK/script
+        {AS_USER}
+        same "$(stat -c '%u %g %a' f own | xargs)" "4242 4243 644 4242 4243 600"
+        grep "^.*f is another user's file" $DESK/said"#
+    ));
+}
