@@ -107,9 +107,11 @@ impl<'a> Recorder<'a> {
         let repository = repository_outside(&self.run.state.project);
         changed.extend(repository.filter(|it| any_below(it, is_recent)));
         self.warn(&changed, CHANGED)?;
-        let project = self.run.state.project.clone();
+        let (contents, project) = (&self.run.contents, self.run.state.project.clone());
         if let (Some(before), Ok(Some(now))) = (&self.top, real::thing(&project))
-            && !(before.has_permissions_of(&now) && (before.uid, before.gid) == (now.uid, now.gid))
+            && !contents
+                .are_same(&project, Some(before), Some(&now))
+                .could_not("inspect a directory", &project)?
         {
             self.warn(&[project], OTHER_PERMISSIONS)?;
         }
