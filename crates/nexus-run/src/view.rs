@@ -16,7 +16,6 @@ use std::time::Duration;
 use fuser::{Errno, FileAttr};
 
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
-use crate::files::access_lists::AccessLists;
 use crate::files::real;
 use crate::journal::Record;
 use crate::paths::parent;
@@ -32,13 +31,11 @@ mod changing;
 mod databases;
 mod filesystem;
 mod listing;
-mod masks;
 mod nodes;
-mod originals;
 mod prefetching;
 mod repositories;
 mod requests;
-mod successors;
+mod sources;
 pub(crate) mod watcher;
 
 pub(crate) use filesystem::ViewFilesystem;
@@ -75,9 +72,7 @@ pub(crate) struct View {
     uses: prefetching::Uses,
     /// The contents that no point refers to, which can be written in place.
     fresh: HashSet<Content>,
-    successors: successors::Successors,
-    originals: originals::Originals,
-    masks: masks::Masks,
+    sources: sources::Sources,
     /// A cache of recently used open files.
     open: HashMap<Ino, Arc<File>>,
     /// The directories that are being listed.
@@ -164,9 +159,7 @@ impl View {
             repositories: Repositories::default(),
             uses: prefetching::Uses::default(),
             fresh: HashSet::new(),
-            successors: successors::Successors::default(),
-            originals: originals::Originals::default(),
-            masks: masks::Masks::default(),
+            sources: sources::Sources::default(),
             open: HashMap::new(),
             listings: HashMap::new(),
             outdated: Vec::new(),
@@ -322,18 +315,9 @@ impl View {
             _ => &[],
         };
         attributes.ino = self.nodes.hold(path, names, &attributes, lasts);
-        self.note_source(path, shown, &attributes);
+        let path = self.nodes.get(attributes.ino)?.path();
+        self.sources.note(path, shown, attributes, &self.owners);
         Ok((Some(attributes), lasts))
-    }
-
-    /// Remembers the access control lists of an entry that the command is shown, and may copy.
-    fn note_source(&mut self, path: &Path, entry: &VisibleEntry, shown: &FileAttr) {
-        let lists = match entry {
-            VisibleEntry::Real(found) => AccessLists::of(path, found.is_dir()),
-            VisibleEntry::Staged(it) => it.access_lists.as_deref().cloned().unwrap_or_default(),
-        };
-        self.masks.note(shown, &lists);
-        self.originals.note(shown, lists);
     }
 
     fn forget(&mut self, ino: Ino, lookups: u64) {
@@ -343,6 +327,7 @@ impl View {
         self.open.remove(&ino);
         self.listings.remove(&ino);
         self.uses.0.remove(&ino);
+        self.sources.forget(ino);
         self.watches.remove(ino);
         if let Some(Body::Staged(content)) = node.orphan.map(|thing| thing.body)
             && self.fresh.remove(&content)
@@ -362,7 +347,7 @@ impl View {
             attributes.nlink = 0;
         }
         let lasts = node.lasts;
-        self.note_source(&path, &shown, &attributes);
+        self.sources.note(path, &shown, attributes, &self.owners);
         Ok((attributes, lasts))
     }
 

@@ -75,6 +75,7 @@ fn the_lists_are_those_of_the_same_steps_on_a_disk() {
         "umask 077; mkdir -p team/a/b own; touch team/a/b/new own/new; mv team/a/b/new out; touch in; mv in team",
         "mv team group; touch group/new; mkdir team; touch team/new",
         "sed -i s/1/one/ shared plain team/old team/listed; chmod +x shared",
+        "chown 4242 shared; sed -i s/1/one/ shared; chown 0 shared",
         "mv shared renamed; sed -i s/1/one/ renamed; mv other plain",
         "mv plain shared; mv other tmp; mv team/old other; mv tmp team/old",
         "rm shared team/old; echo new > shared; echo new > team/old; rm -r team; mkdir team",
@@ -111,6 +112,8 @@ entries = [(1, 6, -1), (2, 0, 1234), (4, 4, -1), (16, 4, -1), (32, 4, -1)]
 os.setxattr("team/denied", "system.posix_acl_access", b"\2\0\0\0" + b"".join(struct.pack("<HHi", *it) for it in entries))'
         work='cp -a src copy; cp -a src/notes over; cp -p src/code plain; touch own; chmod 640 own
             cp -a team/denied team/copy; cp -p team/denied team/over
+            away=$(mktemp -d); cp -a src/notes $away; chmod o+r $away/notes; mv $away/notes back; rmdir $away
+            echo chosen > chosen; chmod 660 chosen; echo mine > touched; chmod 660 touched; touch -r src/notes touched
             sed -i s/mine/edited/ src/notes; cp -p src/notes new; mv new src/code'
         cp -a . $DESK/disk; (cd $DESK/disk; sh -ec "$work")
         nexus run --name r -- sh -ec "$work"; nexus run keep r
@@ -122,12 +125,15 @@ os.setxattr("team/denied", "system.posix_acl_access", b"\2\0\0\0" + b"".join(str
 #[test]
 fn a_copy_whose_source_is_uncertain_does_not_give_its_group_the_access_of_a_mask() {
     Desk::with("echo a > a; echo b > b; touch -r a b; chmod 660 b; echo c > c; mkdir team").sh(&format!(
-        r#"{ACL} acl a; inherit team; echo old > over
+        r#"{ACL} acl a; inherit team; echo old > over; mkdir own; echo older > unread
         entries() {{ python3 -c 'import os, struct, sys
 print(*[it[:2] for it in struct.iter_unpack("<HHi", os.getxattr(sys.argv[1], "system.posix_acl_access")[4:])])' "$1"; }}
-        nexus run --name r -- sh -ec 'ls -l a b; cp -p b alike; cp --preserve=mode a over; cp -p c team; cp -p c plain'
+        nexus run --name r -- sh -ec 'ls -l a b; cp -p b alike; cp --preserve=mode a over; cp -p c team; cp -p c plain
+            umask 002; cp --preserve=mode a fresh; cp -a team/. own; python3 -c "import shutil; shutil.copymode(\"a\", \"unread\")"
+            cp -a a /tmp; echo edited >> /tmp/a; chmod u+x /tmp/a; mv /tmp/a back'
         nexus run keep r; refused "No data available" listed plain
-        for path in alike over; do same "$(entries $path)" "(1, 6) (4, 0) (16, 6) (32, 0)"; done"#
+        for path in alike over fresh unread; do same "$(entries $path)" "(1, 6) (4, 0) (16, 6) (32, 0)"; done
+        same "$(entries back), $(entries own)" "(1, 7) (4, 0) (16, 6) (32, 0), (1, 7) (4, 0) (16, 7) (32, 0)""#
     ));
 }
 

@@ -35,6 +35,31 @@ fn a_file_that_a_user_saves_anew_keeps_its_group() {
     ));
 }
 
+/// The user's own group is 4242, and all their groups look like it in a run.
+#[test]
+fn a_user_gets_the_groups_that_the_same_steps_give_on_a_disk() {
+    Desk::with(SHARED).sh(&format!(
+        r#"cp "$(command -v nexus)" $DESK/nexus; mkdir -p plain deep/er; chmod g-s plain
+        for file in g h own older moved deep/er/f; do echo $file > $file; chmod 660 $file; done
+        chown -R 4242:4242 $DESK; chgrp -R 4243 .; chgrp 4242 own plain
+        cat > $DESK/work <<'END'
+chgrp 4242 g; chown 4242:4242 h; chgrp -R 4242 deep; mkdir made; chgrp 4242 made; install -g 4242 -m 640 f installed
+cp -p own copy; cp -p f plain; cp own inherits; cp --preserve=mode own too; install -p own dated; mv own /tmp/own.$$; mv /tmp/own.$$ back
+echo new > new; chmod 660 new; chgrp 4242 new; mv new older
+echo 2 > tmp; chown --reference=f tmp; chmod --reference=f tmp; mv tmp f
+mv moved plain; cd plain; mv moved moved~; echo saved > moved; chmod 660 moved; sed -i s/saved/again/ moved~
+END
+        cp -a . $DESK/disk; groups() {{ find . -printf '%p %G %m\n' | sort; }}; before=$(groups)
+        echo "(cd $DESK/disk; sh -e $DESK/work; chgrp 4243 plain/moved)
+            $DESK/nexus run --name r -- sh -ec \"\$(cat $DESK/work)\"; $DESK/nexus run keep r" > $DESK/script
+        {AS_USER}
+        same "$(groups)" "$(cd $DESK/disk; groups)"
+        echo "$DESK/nexus run undo r" > $DESK/script; rmdir $DESK/dev
+        {AS_USER}
+        same "$(groups)" "$before""#
+    ));
+}
+
 #[test]
 fn a_file_that_cannot_get_its_group_back_is_not_opened_to_another() {
     Desk::with(SHARED).sh(&format!(

@@ -112,6 +112,11 @@ impl Owners {
         self.uid != 0 && (gid == self.gid || self.groups.contains(&gid))
     }
 
+    /// Returns whether a group is shown as the user's own although it is another.
+    pub(super) fn hides(&self, gid: u32) -> bool {
+        gid != self.gid && self.shows_as_own(gid)
+    }
+
     fn present(&self, attributes: &mut FileAttr, is_allowed: impl Fn() -> bool) {
         if self.uid == 0 {
             return;

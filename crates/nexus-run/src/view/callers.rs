@@ -32,6 +32,11 @@ pub(super) struct Callers {
 }
 
 impl Callers {
+    /// Returns whether a thread belongs to the calling process.
+    pub(super) fn has_thread(&self, thread: u32) -> bool {
+        thread == self.thread || Path::new(&format!("/proc/{}/task/{thread}", self.thread)).exists()
+    }
+
     pub(super) fn program(&mut self) -> Option<Program> {
         let pid = self.process().pid;
         // The calling thread may outlive the main one, which then has no executable.

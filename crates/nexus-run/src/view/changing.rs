@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use fuser::{Errno, FileAttr, Owner};
+use fuser::{Errno, FileAttr, FileType, Owner};
 use nexus_fuse_engine::MountTable;
 
 use super::nodes::Ino;
@@ -67,7 +67,7 @@ impl View {
                 copy: self.run.contents.save(path, before)?,
             };
         }
-        self.successors
+        self.sources
             .pass_on(path, &entry, now.as_mut(), &self.owners);
         (entry.now, entry.placeholder) = (now, false);
         Ok(Set::new(path, entry))
@@ -200,7 +200,7 @@ impl View {
             New::File => {
                 let (content, file) = self.run.contents.create()?;
                 self.fresh.insert(content);
-                self.successors.note_creation(content);
+                self.sources.note_creation(content);
                 (Body::Staged(content), Some(file), Action::Create)
             }
             New::Other(Body::Directory) => (Body::Directory, None, Action::Mkdir),
@@ -235,8 +235,8 @@ impl View {
         }
         self.commit(did, &path, None, vec![set])?;
         let made = self.found(directory, name)?;
+        self.nodes.get_mut(made.0.ino)?.writer = self.callers.thread;
         if let Some(file) = file {
-            self.nodes.get_mut(made.0.ino)?.writer = self.callers.thread;
             self.keep_open(made.0.ino, file);
         }
         Ok(made)
@@ -410,11 +410,11 @@ impl View {
             self.truncate(ino, size)?;
         }
         let (shown, _) = self.get_attributes(ino)?;
-        let is_file = shown.kind == fuser::FileType::RegularFile;
+        let is_file = shown.kind == FileType::RegularFile;
         let sets_times = set.modified.or(set.accessed).is_some();
-        if set.modified.is_some() && self.is_written(ino)? {
-            self.originals.note_copy(ino);
-        }
+        let (path, entry) = self.of(ino)?;
+        let found = entry.thing(&path)?;
+        let wanted = self.with_permissions(found.clone(), &shown, set)?;
         if sets_times && is_file {
             let times = FileTimes::new()
                 .set_modified(set.modified.map_or(shown.mtime, clock::time))
@@ -422,25 +422,9 @@ impl View {
             self.fresh_content(ino, Action::Touch, Bytes::Taken)?
                 .set_times(times)?;
         }
-        let mode = set
-            .mode
-            .map(|mode| mode & 0o7777)
-            .filter(|mode| *mode != u32::from(shown.perm));
-        let (uid, gid) = (
-            set.uid.filter(|uid| *uid != shown.uid),
-            set.gid.filter(|gid| *gid != shown.gid),
-        );
-        let source = self.originals.lists_for(&FileAttr {
-            mtime: set.modified.map_or(shown.mtime, clock::time),
-            perm: mode.map_or(shown.perm, |mode| mode as u16),
-            ..shown
-        });
-        let is_unrelated = source.is_none();
-        // The copy of an entry without lists keeps those that it has inherited.
-        let lists = source.filter(|it| **it != AccessLists::default()).cloned();
         let did = match () {
-            () if uid.or(gid).is_some() => Action::Chown,
-            () if mode.is_some() || lists.is_some() => Action::Chmod,
+            () if (wanted.uid, wanted.gid) != (found.uid, found.gid) => Action::Chown,
+            () if !wanted.has_permissions_of(&found) => Action::Chmod,
             () if sets_times && !is_file => Action::Touch,
             () => return self.get_attributes(ino),
         };
@@ -452,35 +436,52 @@ impl View {
             real::open(&path)?.set_modified(clock::time(time))?;
             return self.get_attributes(ino);
         }
-        let mut new = FileState {
-            mode: mode.unwrap_or(old.mode),
-            uid: uid.unwrap_or(old.uid),
-            gid: gid.unwrap_or(old.gid),
+        let new = FileState {
+            body: self.copy_up(&path, old.clone())?.body,
             modified: set.modified.unwrap_or_else(|| clock::nanos(shown.mtime)),
             accessed: Some(set.accessed.unwrap_or_else(|| clock::nanos(shown.atime)))
                 .filter(|_| !is_file),
-            ..self.copy_up(&path, old.clone())?
+            ..wanted
         };
-        let staged = self.run.state.stage.get(&path);
-        let may_be_copy = staged.is_some_and(|it| is_file || it.before.is_none());
-        if let Some(lists) = lists {
-            new.access_lists = Some(lists.into());
-            self.successors.exclude(&new);
-        } else if mode.is_some() && may_be_copy && is_unrelated {
-            self.masks.limit(&mut new);
-        }
         self.replace(ino, &old, new, did, Bytes::Taken)?;
         self.get_attributes(ino)
     }
 
-    /// Returns whether an inode is a file that the command has just written, or a directory that the run has made.
-    fn is_written(&self, ino: Ino) -> Done<bool> {
-        let Some(entry) = self.run.state.stage.get(&self.nodes.get(ino)?.path()) else {
-            return Ok(false);
+    /// Returns an entry with the mode, the owners and the access control lists that a request gives it.
+    fn with_permissions(
+        &mut self,
+        mut entry: FileState,
+        shown: &FileAttr,
+        set: &Attributes,
+    ) -> Done<FileState> {
+        let writer = self.nodes.get(shown.ino)?.writer;
+        let next = FileAttr {
+            mtime: set.modified.map_or(shown.mtime, clock::time),
+            perm: set.mode.map_or(shown.perm, |mode| mode as u16 & 0o7777),
+            ..*shown
         };
-        Ok(match entry.now.as_ref().map(|it| &it.body) {
-            Some(Body::Staged(content)) => self.fresh.contains(content),
-            _ => entry.before.is_none(),
-        })
+        if next.perm != shown.perm {
+            entry.mode = next.perm.into();
+        }
+        entry.uid = set.uid.filter(|uid| *uid != shown.uid).unwrap_or(entry.uid);
+        // `sed -i` gives its new file both owners that it was shown for the old one, whose group may be another.
+        let repeats =
+            |gid| gid == shown.gid && set.uid.is_some() && self.callers.has_thread(writer);
+        if let Some(gid) = set.gid.filter(|gid| !repeats(*gid)) {
+            entry.gid = gid;
+            if set.uid.is_none() && self.owners.shows_as_own(gid) {
+                self.sources.settle(&entry);
+            }
+        }
+        if set.modified.is_some() && self.callers.has_thread(writer) {
+            self.sources.note_copy(shown.ino);
+        }
+        if (set.modified.is_some() || set.mode.is_some()) && entry.access_lists.is_some() {
+            let program = self.callers.process().name;
+            let mode_before = set.mode.map(|_| shown.perm);
+            self.sources
+                .complete(&mut entry, &next, mode_before, &program);
+        }
+        Ok(entry)
     }
 }

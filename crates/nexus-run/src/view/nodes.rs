@@ -29,7 +29,7 @@ pub(super) struct Node {
     pub(super) is_reverted: bool,
     /// The stamp of the real file when it was last read.
     pub(super) read: Option<Stamp>,
-    /// The thread that last wrote to the inode.
+    /// The thread that made the inode, or last wrote to it.
     pub(super) writer: u32,
 }
 
