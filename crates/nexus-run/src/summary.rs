@@ -144,6 +144,14 @@ impl Change {
         }
     }
 
+    fn changes_access(&self) -> bool {
+        let both = self.from.as_ref().zip(self.to.as_ref());
+        both.is_some_and(|(from, to)| {
+            from.kind() == to.kind()
+                && (!from.has_permissions_of(to) || (from.uid, from.gid) != (to.uid, to.gid))
+        })
+    }
+
     fn is_of_directory(&self) -> bool {
         is_directory(self.to.as_ref().or(self.from.as_ref()))
     }
@@ -352,13 +360,21 @@ impl Run {
             .iter()
             .filter(|change| !change.is_of_directory());
         let sizes = group.changes.iter().flat_map(|change| &change.to);
-        let (mut lines, mut remark) = (None, None);
-        if let [only] = group.changes[..] {
-            remark = only.remark();
-            if only.to.as_ref().is_some_and(FileState::is_file) {
-                lines = count_lines(&self.contents, only)?;
+        let (lines, remark) = match group.changes[..] {
+            [only] if only.to.as_ref().is_some_and(FileState::is_file) => {
+                (count_lines(&self.contents, only)?, only.remark())
             }
-        }
+            [only] => (None, only.remark()),
+            _ => {
+                let count = group
+                    .changes
+                    .iter()
+                    .filter(|it| it.changes_access())
+                    .count();
+                let remark = format!("{count} with other permissions or owners");
+                (None, (count > 0).then_some(remark))
+            }
+        };
         Ok(Line {
             mark: group.mark,
             path: self.shown(&group.path) + group.ending,

@@ -137,6 +137,19 @@ print(*[it[:2] for it in struct.iter_unpack("<HHi", os.getxattr(sys.argv[1], "sy
     ));
 }
 
+/// tar gives both files the same time, in whole seconds.
+#[test]
+fn a_file_from_an_archive_does_not_get_the_list_of_its_neighbour() {
+    Desk::with("echo a > a; echo b > b; touch -r a b; chmod 660 b").sh(&format!(
+        r#"{ACL} acl a; tar cf old.tar a b; echo more | tee -a a b; before=$(listed a)
+        nexus run --name r -- tar xf old.tar; nexus run keep r
+        same "$(listed a)" "$before"; refused "No data available" listed b
+        chmod 640 b; nexus run --name restored -- sh -ec 'for file in a b; do
+            tar cf /tmp/$$.tar $file; echo more >> $file; tar xf /tmp/$$.tar; done'
+        nexus run keep restored; same "$(listed a)" "$before"; refused "No data available" listed b"#
+    ));
+}
+
 #[test]
 fn a_run_in_place_reports_a_new_list_of_the_project_folder() {
     Desk::with(PROJECT).sh(&format!(

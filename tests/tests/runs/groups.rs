@@ -40,10 +40,12 @@ fn a_file_that_a_user_saves_anew_keeps_its_group() {
 fn a_user_gets_the_groups_that_the_same_steps_give_on_a_disk() {
     Desk::with(SHARED).sh(&format!(
         r#"cp "$(command -v nexus)" $DESK/nexus; mkdir -p plain deep/er; chmod g-s plain
-        for file in g h own older moved deep/er/f; do echo $file > $file; chmod 660 $file; done
+        for file in g h own older moved deep/er/f zipped; do echo $file > $file; chmod 660 $file; done
         chown -R 4242:4242 $DESK; chgrp -R 4243 .; chgrp 4242 own plain
+        echo a colleague > theirs; chmod 660 theirs; touch -d 2020-01-01 zipped
         cat > $DESK/work <<'END'
 chgrp 4242 g; chown 4242:4242 h; chgrp -R 4242 deep; mkdir made; chgrp 4242 made; install -g 4242 -m 640 f installed
+if chgrp 4242 theirs; then exit 1; fi; gzip -k zipped own; mv zipped.gz plain; gunzip plain/zipped.gz
 cp -p own copy; cp -p f plain; cp own inherits; cp --preserve=mode own too; install -p own dated; mv own /tmp/own.$$; mv /tmp/own.$$ back
 echo new > new; chmod 660 new; chgrp 4242 new; mv new older
 echo 2 > tmp; chown --reference=f tmp; chmod --reference=f tmp; mv tmp f
@@ -58,6 +60,25 @@ END
         {AS_USER}
         same "$(groups)" "$before""#
     ));
+}
+
+#[test]
+fn a_copy_whose_group_is_uncertain_gives_it_no_more_than_others() {
+    Desk::with(SHARED).sh(&format!(
+        r#"cp "$(command -v nexus)" $DESK/nexus; cp -p f own; chown -R 4242:4242 $DESK; chgrp 4243 . f
+        echo "$DESK/nexus run --name r -- sh -ec 'ls -l f own; cp -p own copy'; $DESK/nexus run keep r" > $DESK/script
+        {AS_USER}
+        colleague() {{ setpriv --reuid 4300 --regid 4243 --clear-groups "$@"; }}
+        same "$(colleague cat f)" 1; refused "Permission denied" colleague cat copy"#
+    ));
+}
+
+#[test]
+fn a_summary_tells_of_a_changed_group_among_many_edits() {
+    Desk::with("mkdir d; for file in $(seq 20); do echo 1 > d/$file; done").sh(
+        r#"nexus run --name r -- sh -ec 'sed -i s/1/2/ d/*; chgrp 4243 d/7'
+        has "$(nexus run show r)" "1 with other permissions or owners""#,
+    );
 }
 
 #[test]

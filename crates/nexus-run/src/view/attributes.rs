@@ -117,6 +117,11 @@ impl Owners {
         gid != self.gid && self.shows_as_own(gid)
     }
 
+    /// The kernel cannot check this for a file that is only shown as the user's.
+    pub(super) fn may_change_group(&self, owner: u32) -> bool {
+        self.uid == 0 || self.uid == owner
+    }
+
     fn present(&self, attributes: &mut FileAttr, is_allowed: impl Fn() -> bool) {
         if self.uid == 0 {
             return;

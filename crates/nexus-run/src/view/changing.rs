@@ -468,13 +468,16 @@ impl View {
         let repeats =
             |gid| gid == shown.gid && set.uid.is_some() && self.callers.has_thread(writer);
         if let Some(gid) = set.gid.filter(|gid| !repeats(*gid)) {
+            if gid != entry.gid && !self.owners.may_change_group(entry.uid) {
+                return Err(Errno::EPERM.into());
+            }
             entry.gid = gid;
             if set.uid.is_none() && self.owners.shows_as_own(gid) {
                 self.sources.settle(&entry);
             }
         }
         if set.modified.is_some() && self.callers.has_thread(writer) {
-            self.sources.note_copy(shown.ino);
+            self.sources.note_copy(&next);
         }
         if (set.modified.is_some() || set.mode.is_some()) && entry.access_lists.is_some() {
             let program = self.callers.process().name;

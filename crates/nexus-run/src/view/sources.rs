@@ -19,13 +19,18 @@ use crate::files::access_lists::AccessLists;
 use crate::stage::Entry;
 
 /// The programs that copy the group together with the times. Others, such as Python's `copy2`, leave it.
-const COPY_GROUPS: [&str; 3] = ["cp", "mv", "rsync"];
+const COPY_GROUPS: [&str; 13] = [
+    "cp", "mv", "rsync", "gzip", "pigz", "bzip2", "bunzip2", "xz", "unxz", "zstd", "unzstd", "lz4",
+    "brotli",
+];
 
 /// What a new entry has in common with its source, from the most certain to the least.
 #[derive(PartialEq, Eq, Hash)]
 enum Clue {
     /// `cp -a` and tar copy the time. The mode is `None` if it was changed on the way, as in `/tmp`.
     Time(Likeness, Option<u16>),
+    /// A compressed file has the time and the mode of its source. It gets only the group.
+    Compressed(SystemTime, u16),
     /// `sed -i` and editors save a new file with the path and the mode of the old one.
     Path(PathBuf, u32),
     /// The bits for reading and writing, and whether it is a directory. With a list, the group bits are its mask, which
@@ -60,6 +65,8 @@ impl Likeness {
 struct Hidden {
     /// The group, if it is shown as the user's own.
     gid: Option<u32>,
+    /// Whether entries of several groups have the same clue.
+    has_other_groups: bool,
     lists: AccessLists,
 }
 
@@ -67,6 +74,7 @@ impl Hidden {
     fn new(gid: u32, lists: Option<&AccessLists>, owners: &Owners) -> Self {
         Self {
             gid: owners.shows_as_own(gid).then_some(gid),
+            has_other_groups: false,
             lists: lists.cloned().unwrap_or_default(),
         }
     }
@@ -75,15 +83,10 @@ impl Hidden {
         Self::new(state.gid, state.access_lists.as_deref(), owners)
     }
 
-    /// Keeps only what is safe for a copy of either entry, of which the other has this mode.
-    fn narrow_to(&mut self, other: &Self, mode: u16) {
+    /// Keeps only what is safe for a copy of either entry.
+    fn narrow_to(&mut self, other: &Self) {
         self.lists.narrow_to(&other.lists);
-        if self.gid != other.gid {
-            self.gid = None;
-            if favours_group(mode) {
-                self.lists.limit_group(mode as u8 & 7);
-            }
-        }
+        self.has_other_groups |= self.gid != other.gid;
     }
 }
 
@@ -105,8 +108,8 @@ pub(super) struct Sources {
     seen: HashMap<Ino, Seen>,
     /// A clue outlasts its entry, because a copy may come back from `/tmp`.
     known: HashMap<Clue, Hidden>,
-    /// The entries that a program has written and then given a time. It may set their modes later.
-    copies: HashSet<Ino>,
+    /// The entries that a program has written, with the time that it then gave them. It may set their modes later.
+    copies: HashMap<Ino, SystemTime>,
     /// The files that the command has created, and that have no source yet.
     created: HashSet<Content>,
 }
@@ -132,15 +135,27 @@ impl Sources {
             hidden,
             real,
         };
-        self.seen.insert(shown.ino, seen);
+        // A backup of a real file may come back after the file has been edited.
+        let is_edit = seen.real.is_none();
+        if let Some(earlier) = self.seen.insert(shown.ino, seen)
+            && is_edit
+            && earlier.real.is_some()
+            && earlier.shown.mtime != shown.mtime
+        {
+            self.learn(earlier);
+        }
     }
 
     pub(super) fn note_creation(&mut self, content: Content) {
         self.created.insert(content);
     }
 
-    pub(super) fn note_copy(&mut self, ino: Ino) {
-        self.copies.insert(ino);
+    pub(super) fn note_copy(&mut self, shown: &FileAttr) {
+        self.copies.insert(shown.ino, shown.mtime);
+    }
+
+    fn is_copy(&self, shown: &FileAttr) -> bool {
+        self.copies.get(&shown.ino) == Some(&shown.mtime)
     }
 
     /// Lets a file keep its group and its list, whichever file it replaces.
@@ -163,26 +178,30 @@ impl Sources {
         if let Some(path) = seen.real {
             hidden.lists = AccessLists::of(&path, shown.kind == FileType::Directory);
         }
-        // Of two entries with one clue, either could be the source of a later copy, unless one is the other's copy.
-        let is_original = !self.copies.contains(&shown.ino);
-        let mut add = |clue: Clue, hidden: &Hidden, narrows: bool| {
-            let known = self.known.entry(clue).or_insert_with(|| hidden.clone());
-            if narrows {
-                known.narrow_to(hidden, shown.perm);
+        // A copy has the time of its source, or one from an archive, which many unrelated files share.
+        if !self.is_copy(&shown) {
+            let likeness = Likeness::of(&shown);
+            self.add(Clue::Time(likeness, Some(shown.perm)), &hidden);
+            self.add(Clue::Time(likeness, None), &hidden);
+            if likeness.size.is_some() && hidden.gid.is_some() {
+                self.add(Clue::Compressed(shown.mtime, shown.perm), &hidden);
             }
-        };
-        let likeness = Likeness::of(&shown);
-        add(Clue::Time(likeness, Some(shown.perm)), &hidden, is_original);
-        if is_original {
-            add(Clue::Time(likeness, None), &hidden, true);
         }
         if let Some(group) = hidden.lists.group_bits()
             && favours_group(shown.perm & !(u16::from(group) << 3))
         {
             let mut limit = Hidden::default();
             limit.lists.limit_group(group);
-            add(Clue::mode(&shown), &limit, true);
+            self.add(Clue::mode(&shown), &limit);
         }
+    }
+
+    /// Of two entries with one clue, either could be the source of a later copy.
+    fn add(&mut self, clue: Clue, hidden: &Hidden) {
+        self.known
+            .entry(clue)
+            .and_modify(|known| known.narrow_to(hidden))
+            .or_insert_with(|| hidden.clone());
     }
 
     /// Gives `copy` what it would have got from its source. `program` is about to give it a time or a mode, after which
@@ -194,7 +213,7 @@ impl Sources {
         mode_before: Option<u16>,
         program: &str,
     ) {
-        let is_copy = self.copies.contains(&next.ino);
+        let is_copy = self.is_copy(next);
         let is_new = copy.content().is_some_and(|it| self.created.contains(&it));
         // Editors set the mode that a file already has, and `chmod` copies nothing.
         let may_copy_mode =
@@ -203,28 +222,42 @@ impl Sources {
             return;
         }
         for (ino, seen) in std::mem::take(&mut self.seen) {
+            // An entry is not its own source.
             if ino != next.ino {
                 self.learn(seen);
             }
         }
-        let by_time = |mode| self.known.get(&Clue::Time(Likeness::of(next), mode));
+        let of_copy = |clue| self.known.get(&clue).filter(|_| is_copy);
+        let by_time = |mode| of_copy(Clue::Time(Likeness::of(next), mode));
         let source = by_time(Some(next.perm)).or_else(|| mode_before.and(by_time(None)));
-        if let Some(source) = source.filter(|_| is_copy).cloned() {
-            if let Some(gid) = source.gid.filter(|_| COPY_GROUPS.contains(&program)) {
-                copy.gid = gid;
-                self.settle(copy);
-            }
-            // The copy of an entry without lists keeps those that it has inherited.
-            if source.lists != AccessLists::default() {
-                copy.access_lists = Some(source.lists.into());
-                self.settle(copy);
-            }
-        } else if may_copy_mode
-            && !copy.has_access_list()
-            && let Some(limit) = self.known.get(&Clue::mode(next))
-            && let Some((group, lists)) = limit.lists.group_bits().zip(copy.access_lists.as_mut())
-        {
+        let of_group = source
+            .or_else(|| of_copy(Clue::Compressed(next.mtime, next.perm)))
+            .filter(|_| COPY_GROUPS.contains(&program));
+        // The copy of an entry without lists keeps those that it has inherited.
+        let lists = source
+            .map(|it| &it.lists)
+            .filter(|it| **it != AccessLists::default());
+        let gid = of_group
+            .filter(|it| !it.has_other_groups)
+            .and_then(|it| it.gid);
+        if let Some(lists) = lists {
+            copy.access_lists = Some(lists.clone().into());
+        }
+        copy.gid = gid.unwrap_or(copy.gid);
+        let limit = if of_group.is_some_and(|it| it.has_other_groups) {
+            favours_group(next.perm).then_some(0)
+        } else if may_copy_mode && source.is_none() && !copy.has_access_list() {
+            self.known
+                .get(&Clue::mode(next))
+                .and_then(|it| it.lists.group_bits())
+        } else {
+            None
+        };
+        if let Some((group, lists)) = limit.zip(copy.access_lists.as_mut()) {
             lists.limit_group(group | next.perm as u8 & 7);
+        }
+        if lists.is_some() || gid.is_some() {
+            self.settle(copy);
         }
     }
 
