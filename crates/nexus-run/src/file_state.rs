@@ -134,6 +134,10 @@ impl FileState {
         self.mode & (0o7707 | self.mode << 3 & 0o070)
     }
 
+    pub(crate) fn has_owners_of(&self, other: &Self) -> bool {
+        (self.uid, self.gid) == (other.uid, other.gid)
+    }
+
     pub(crate) fn has_permissions_of(&self, other: &Self) -> bool {
         self.mode == other.mode && self.has_lists_of(other)
     }
@@ -172,6 +176,11 @@ impl FileState {
             _ => None,
         }
     }
+}
+
+/// Returns whether a mode gives the group something that others lack.
+pub(crate) fn favours_group(mode: u32) -> bool {
+    mode >> 3 & !mode & 7 != 0
 }
 
 pub(crate) fn is_directory(thing: Option<&FileState>) -> bool {

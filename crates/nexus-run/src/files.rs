@@ -70,9 +70,7 @@ impl Contents {
         let (Some(a), Some(b)) = (a, b) else {
             return Ok(a.is_none() && b.is_none());
         };
-        Ok((a.uid, a.gid) == (b.uid, b.gid)
-            && a.has_permissions_of(b)
-            && self.have_same_body(path, a, b)?)
+        Ok(a.has_owners_of(b) && a.has_permissions_of(b) && self.have_same_body(path, a, b)?)
     }
 
     pub(crate) fn have_same_body(

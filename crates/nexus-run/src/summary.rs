@@ -137,7 +137,7 @@ impl Change {
             (Some(from), to) if from.mode != to.mode => {
                 Some(format!("mode {:o} to {:o}", from.mode, to.mode))
             }
-            (Some(from), to) if (from.uid, from.gid) != (to.uid, to.gid) => {
+            (Some(from), to) if !from.has_owners_of(to) => {
                 Some(format!("owner {}:{}", to.uid, to.gid))
             }
             _ => None,
@@ -147,8 +147,7 @@ impl Change {
     fn changes_access(&self) -> bool {
         let both = self.from.as_ref().zip(self.to.as_ref());
         both.is_some_and(|(from, to)| {
-            from.kind() == to.kind()
-                && (!from.has_permissions_of(to) || (from.uid, from.gid) != (to.uid, to.gid))
+            from.kind() == to.kind() && !(from.has_permissions_of(to) && from.has_owners_of(to))
         })
     }
 

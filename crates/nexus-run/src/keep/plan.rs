@@ -12,7 +12,7 @@ use super::file_groups::{group_of, unfit, whole_state};
 use super::in_mounts::may_have_had_roles;
 use super::references::Reference;
 use crate::failure::Context;
-use crate::file_state::{Body, FileState, is_directory};
+use crate::file_state::{Body, FileState, favours_group, is_directory};
 use crate::files::contents::Contents;
 use crate::files::real;
 use crate::git;
@@ -336,7 +336,7 @@ fn has_other_mode(from: &FileState, found: &FileState) -> bool {
     // An entry that a keep could not give its owner may lack its group, too.
     let has_other_group = from.uid == found.uid && from.gid != found.gid;
     from.is_more_readable_than(found)
-        || has_other_group && from.mode != from.mode_for_any_group()
+        || has_other_group && favours_group(from.mode)
         || !from.has_lists_of(found)
         || from.stamp().is_some() && from.git_mode() != found.git_mode()
 }

@@ -117,7 +117,7 @@ impl Owners {
         gid != self.gid && self.shows_as_own(gid)
     }
 
-    /// The kernel cannot check this for a file that is only shown as the user's.
+    /// Returns whether the user may change the group of a file with this real owner, which the kernel is not shown.
     pub(super) fn may_change_group(&self, owner: u32) -> bool {
         self.uid == 0 || self.uid == owner
     }

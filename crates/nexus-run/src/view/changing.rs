@@ -423,7 +423,7 @@ impl View {
                 .set_times(times)?;
         }
         let did = match () {
-            () if (wanted.uid, wanted.gid) != (found.uid, found.gid) => Action::Chown,
+            () if !wanted.has_owners_of(&found) => Action::Chown,
             () if !wanted.has_permissions_of(&found) => Action::Chmod,
             () if sets_times && !is_file => Action::Touch,
             () => return self.get_attributes(ino),

@@ -14,7 +14,7 @@ use fuser::{FileAttr, FileType};
 use super::VisibleEntry;
 use super::attributes::Owners;
 use super::nodes::Ino;
-use crate::file_state::{Content, FileState};
+use crate::file_state::{Content, FileState, favours_group};
 use crate::files::access_lists::AccessLists;
 use crate::stage::Entry;
 
@@ -90,10 +90,6 @@ impl Hidden {
     }
 }
 
-fn favours_group(mode: u16) -> bool {
-    mode >> 3 & !mode & 7 != 0
-}
-
 /// An entry that the command has been shown.
 struct Seen {
     shown: FileAttr,
@@ -158,6 +154,10 @@ impl Sources {
         self.copies.get(&shown.ino) == Some(&shown.mtime)
     }
 
+    fn is_new(&self, file: &FileState) -> bool {
+        file.content().is_some_and(|it| self.created.contains(&it))
+    }
+
     /// Lets a file keep its group and its list, whichever file it replaces.
     pub(super) fn settle(&mut self, file: &FileState) {
         if let Some(content) = file.content() {
@@ -188,7 +188,7 @@ impl Sources {
             }
         }
         if let Some(group) = hidden.lists.group_bits()
-            && favours_group(shown.perm & !(u16::from(group) << 3))
+            && favours_group(u32::from(shown.perm) & !(u32::from(group) << 3))
         {
             let mut limit = Hidden::default();
             limit.lists.limit_group(group);
@@ -214,10 +214,9 @@ impl Sources {
         program: &str,
     ) {
         let is_copy = self.is_copy(next);
-        let is_new = copy.content().is_some_and(|it| self.created.contains(&it));
         // Editors set the mode that a file already has, and `chmod` copies nothing.
-        let may_copy_mode =
-            program != "chmod" && mode_before.is_some_and(|mode| mode != next.perm || is_new);
+        let may_copy_mode = program != "chmod"
+            && mode_before.is_some_and(|mode| mode != next.perm || self.is_new(copy));
         if !is_copy && !may_copy_mode {
             return;
         }
@@ -245,7 +244,7 @@ impl Sources {
         }
         copy.gid = gid.unwrap_or(copy.gid);
         let limit = if of_group.is_some_and(|it| it.has_other_groups) {
-            favours_group(next.perm).then_some(0)
+            favours_group(next.perm.into()).then_some(0)
         } else if may_copy_mode && source.is_none() && !copy.has_access_list() {
             self.known
                 .get(&Clue::mode(next))
@@ -276,8 +275,7 @@ impl Sources {
             let clue = Clue::Path(path.to_owned(), file.mode);
             self.known.insert(clue, Hidden::of(file, owners));
         }
-        let Some(next) = next.filter(|_| content.is_some_and(|it| self.created.contains(&it)))
-        else {
+        let Some(next) = next.filter(|it| self.is_new(it)) else {
             return;
         };
         let alike = |old: &FileState| {
