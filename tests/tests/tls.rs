@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use nexus_client::{Client, Kind, Options, Trust};
-use nexus_tests::{Cli, Home, WAIT_MAX, python_with_client, run};
+use nexus_tests::{Cli, Home, WAIT_MAX, python_with_client, run, sh};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
@@ -36,6 +36,8 @@ async fn all_doors_speak_tls_and_nothing_else() {
     python.env("SSL_CERT_FILE", home.data().join("tls/certificate.pem"));
     let said = run(python.args(["-c", http, node.url(), node.key()]));
     assert_eq!(said.trim(), "secret secret");
+    let described = sh(&home.data(), "openssl x509 -text -in tls/certificate.pem");
+    assert!(described.contains("NIST CURVE: P-256"), "{described}");
 
     let plain = Cli::new(&format!("http://{}", node.address()), node.key());
     assert!(plain.fails(["cat", "/a.txt"]).contains("use https://"));

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
-use rcgen::{CertificateParams, DnType, KeyPair};
+use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ECDSA_P256_SHA256};
 
 use crate::folders::write_durably;
 use crate::process::host_name;
@@ -52,7 +52,8 @@ pub fn generate(listen: IpAddr, public_url: Option<&str>) -> Result<(String, Str
         params
             .distinguished_name
             .push(DnType::CommonName, "nexus-node");
-        let key = KeyPair::generate()?;
+        // Handshakes are much slower with rcgen's default of P-384.
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         Ok((params.self_signed(&key)?.pem(), key.serialize_pem()))
     });
     made.map_err(|error| {

@@ -246,6 +246,7 @@ fn a_secret_reaches_only_its_host(user: User) {
             node -e 'fetch("https://api.good.test/echo", {headers: {"x-key": process.env.TOKEN}}).then(it => it.text()).then(console.log)'
             python3 -c 'import ssl, urllib.request as u; c = ssl.create_default_context(); c.verify_flags |= ssl.VERIFY_X509_STRICT; u.urlopen("https://api.good.test/echo", context=c)'
             git ls-remote --exit-code https://api.good.test/repository.git
+            openssl s_client -connect api.good.test:443 </dev/null 2>&1 | grep 'public key'
             curl -fsS -H "Authorization: $TOKEN" https://other.test/echo
             curl -sS -H "Authorization: $TOKEN" -H 'Host: other.test' https://api.good.test/fronted
             curl -sS -H "Authorization: $TOKEN" https://api.good.test/gzip | gunzip || true
@@ -253,6 +254,7 @@ fn a_secret_reaches_only_its_host(user: User) {
 END
         enter --name r $secret; said=$(nexus run exec r -- echo $TOKEN; nexus run --name s $secret -- echo $TOKEN; nexus run exec r -- sh -e ~/use 2>&1; inside 'sh -e ~/use'); leave
         has "$said" "authorization: Bearer nexus-placeholder-TOKEN-end"; has "$said" "COPY=Bearer nexus-placeholder"
+        has "$said" "Server public key is 256 bit"
         seen=$(cat $DESK/seen); login=$(printf me:$TOKEN | base64)
         for text in "Bearer $TOKEN" key=sk-real%2Bvalue%2F42 "x-key: $TOKEN" $login body=nexus-placeholder; do has "$seen" "$text"; done
         same "$( (echo "$said"; grep '^203.0.113.2 \|fronted' $DESK/seen; grep -rh '' $DESK/data) | grep -a "sk-real\|$login" || true)" ""

@@ -21,7 +21,7 @@ use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
 };
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -51,6 +51,11 @@ pub(super) struct Interceptor {
 )]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Handshakes are much slower with rcgen's default of P-384.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }
 
 fn pem(certificate: &CertificateDer<'_>) -> String {
@@ -97,7 +102,7 @@ impl Interceptor {
         placeholders: Arc<Placeholders>,
         trusted: Vec<CertificateDer<'static>>,
     ) -> Result<Self, Box<dyn std::error::Error>> {
-        let (mut own, key) = (CertificateParams::default(), KeyPair::generate()?);
+        let (mut own, key) = (CertificateParams::default(), new_key()?);
         own.distinguished_name.push(DnType::CommonName, "nexus run");
         own.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         // Python refuses an authority without this.
@@ -136,10 +141,7 @@ impl Interceptor {
         if let Some(acceptor) = known.get(name) {
             return Ok(acceptor.clone());
         }
-        let (mut leaf, key) = (
-            CertificateParams::new([name.to_owned()])?,
-            KeyPair::generate()?,
-        );
+        let (mut leaf, key) = (CertificateParams::new([name.to_owned()])?, new_key()?);
         leaf.distinguished_name
             .push(DnType::CommonName, "a host of nexus run");
         leaf.use_authority_key_identifier_extension = true;
