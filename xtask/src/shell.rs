@@ -130,6 +130,10 @@ fn command<A: AsRef<OsStr>>(
 /// Returns whether a command runs the compiler, and no server such as Redis that also uses jemalloc.
 fn only_compiles(command: &Command) -> bool {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
+    // An argument may be a shell script.
+    let words = words
+        .filter_map(OsStr::to_str)
+        .flat_map(str::split_whitespace);
     let task = words.skip_while(|word| *word != "cargo").nth(1);
     task.is_some_and(|task| task == "build" || task == "check" || task == "install")
 }
