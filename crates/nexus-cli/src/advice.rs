@@ -1,5 +1,8 @@
 //! Completes the commands that are printed as advice, so that they reach the same node and zone when
 //! they are pasted. The environment and the profile still apply then, but options do not.
+//!
+//! A message must put a command for a peer in double quotes instead of backticks. With this node's URL,
+//! the command would send the peer's key here.
 
 use std::sync::OnceLock;
 

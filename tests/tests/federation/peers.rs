@@ -53,6 +53,28 @@ fn an_invitation_over_tls_opens_one_directory_until_it_is_ended() {
     assert_eq!(ok(&alice, "zone peers"), "");
 }
 
+/// A peer who pasted a command with this node's URL would send their key here.
+#[test]
+fn a_command_for_the_peer_does_not_name_this_node() {
+    let (home, other) = (Home::new(), Home::new());
+    let (node, peer) = (home.start(), other.start());
+    share_and_join(&peer.cli(), "/specs", &node.cli(), "/partner");
+    ok(&node.cli(), "zones create eng --at /eng");
+    ok(&node.cli(), "zones consistency eng eventual");
+    ok(&node.cli(), "mkdir /plans");
+    for (line, advised) in [
+        ("zones share /plans --peer acme", "join INVITATION"),
+        ("zones share /plans --peer acme", "mount NAME:/plans"),
+        ("zones share /eng --replica", "join INVITATION"),
+        ("zones mount bob:/plans /theirs", "share PATH --peer"),
+        ("zones join bob:/plans /theirs --replica", "share PATH"),
+    ] {
+        let words = ["--url", node.url()].into_iter().chain(line.split(' '));
+        let said = String::from_utf8(node.cli().run(words).stderr).expect("it is text");
+        assert!(said.contains(&format!("nexus zones {advised}")), "{said}");
+    }
+}
+
 #[test]
 fn a_share_outlasts_the_renewal_of_a_certificate() {
     let (home, other) = (Home::new(), Home::new());

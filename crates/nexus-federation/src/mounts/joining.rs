@@ -169,7 +169,7 @@ impl Place {
         let offer = offer.ok_or_else(|| {
             Error::not_found(
                 "the peer has not offered this directory, or it is mounted already; see `nexus \
-                 zones peers`, or ask the peer to run `nexus zones share PATH --peer NAME`",
+                 zones peers`, or ask the peer to run \"nexus zones share PATH --peer NAME\"",
             )
             .with("path", directory)
         })?;

@@ -149,7 +149,7 @@ impl Site {
         if self.state.peers.get(peer).is_none() {
             return Err(Error::not_found(
                 "there is no peer with this name; see `nexus zones peers`, or give the invitation \
-                 that `nexus zones share --replica` has printed in place of PEER:PATH",
+                 that \"nexus zones share --replica\" has printed in place of PEER:PATH",
             )
             .with("peer", shown(peer)));
         }
@@ -163,8 +163,8 @@ impl Site {
         tickets.sort_by_key(is_begun);
         tickets.pop().ok_or_else(|| {
             Error::not_found(
-                "the peer has not offered a replica of this directory; ask it to run `nexus zones \
-                 share PATH --replica --peer NAME`",
+                "the peer has not offered a replica of this directory; ask it to run \"nexus zones \
+                 share PATH --replica --peer NAME\"",
             )
             .with("path", shown(path))
         })
@@ -242,7 +242,7 @@ impl Site {
         if !ticket.is_for_replica {
             return Err(Error::denied(
                 "this invitation does not allow a replica; join without --replica, or ask for one \
-                 from `nexus zones share --replica`",
+                 from \"nexus zones share --replica\"",
             ));
         }
         if request.witness && request.path.is_some() {

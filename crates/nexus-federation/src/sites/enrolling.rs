@@ -459,8 +459,8 @@ impl Roster {
 
 fn note_about_offer(path: &str) -> String {
     format!(
-        "That site is a peer of this one, so it needs no invitation. It can run `nexus mount PATH \
-         PEER:{} --replica`.",
+        "That site is a peer of this one, so it needs no invitation. It can run \"nexus mount PATH \
+         PEER:{} --replica\".",
         nexus_api::quoting::shell_word(path)
     )
 }

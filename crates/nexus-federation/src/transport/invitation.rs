@@ -55,7 +55,7 @@ impl Ticket {
                 match text.starts_with("nexus-invitation-") {
                     true => "a newer version of Nexus made this invitation; upgrade this node",
                     false => {
-                        "this is not an invitation; expected the text that `nexus zones share` prints"
+                        "this is not an invitation; expected the text that \"nexus zones share\" prints"
                     }
                 },
             ));

@@ -228,13 +228,13 @@ impl Share {
                 .map(|end| format!(" until {}", app.out.style().time(end)));
             note(&format!(
                 "send this invitation privately; it works once{}, at {}. The other side runs \
-                 `nexus zones join INVITATION PATH --peer NAME`",
+                 \"nexus zones join INVITATION PATH --peer NAME\"",
                 until.unwrap_or_default(),
                 made.url
             ));
             if let (Some(peer), Some(path)) = (&made.share.holder, &made.share.path) {
                 note(&format!(
-                    "if {peer} has joined before, it can instead run `nexus zones mount NAME:{} PATH`",
+                    "if {peer} has joined before, it can instead run \"nexus zones mount NAME:{} PATH\"",
                     shell_word(path)
                 ));
             }

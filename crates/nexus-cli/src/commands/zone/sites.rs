@@ -168,7 +168,7 @@ pub(super) async fn share(app: &mut App, mut request: ShareReplica) -> Result<()
         warn_all(&made.notes);
         note(&format!(
             "send this invitation privately; it works once until {}, at {}. The other side runs \
-             `nexus zones join INVITATION PATH --replica`",
+             \"nexus zones join INVITATION PATH --replica\"",
             app.out.style().time(made.expires),
             made.url
         ));

@@ -292,7 +292,7 @@ impl Site {
         match (&reference.holder, known) {
             (Some(meant), _) if has_key(meant) && known != Some(meant) => Err(Error::denied(
                 "this invitation is for another cluster; if you joined before, use the same --peer \
-                 name, or if you forgot that peer, ask its operator to run `nexus zones forget` too",
+                 name, or if you forgot that peer, ask its operator to run \"nexus zones forget\" too",
             )),
             (_, Some(known)) => Ok(known.to_owned()),
             (Some(meant), None) => Ok(meant.clone()),
