@@ -92,6 +92,11 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/nexus-ci
+          key: ci-${{ hashFiles('**/Cargo.lock', 'rust-toolchain.toml', 'xtask/rustc.sh', 'xtask/src/setup/*', 'clients/requirements.txt') }}
+          restore-keys: ci-
       - run: bash .ci/run
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}

@@ -51,3 +51,6 @@ fn package(cargo: Cargo, workspace: &Workspace) -> Result<()> {
     let command = format!("package --no-verify --allow-dirty --exclude-lockfile{packages}");
     run_quietly("cargo", cargo.words(&command))
 }
+
+#[cfg(test)]
+mod tests;

@@ -17,9 +17,11 @@ use tools::Tool;
 mod local;
 pub(crate) mod tools;
 
-/// Returns the folder `.tools`.
+/// Returns the folder `.tools`, or the cache that it links to. Some tools record their own path, so
+/// this must not depend on the checkout.
 pub(crate) fn folder() -> PathBuf {
-    root().join(".tools")
+    let tools = root().join(".tools");
+    std::fs::read_link(&tools).map_or(tools, |cache| root().join(cache))
 }
 
 /// An installation in the background, since much of it is waiting for downloads.
@@ -100,8 +102,9 @@ impl Missing {
             Tool::ByHand(name, probe) if !has(probe) => _ = self.by_hand.insert(name),
             Tool::Local(local) if !local.is_installed() => {
                 local.needs().iter().for_each(|&it| self.add(it, seen));
+                let is_ours = |it: &PathBuf| it.starts_with(root()) || it.starts_with(folder());
                 self.outside
-                    .extend(Some(local.folder()).filter(|it| !it.starts_with(root())));
+                    .extend(Some(local.folder()).filter(|it| !is_ours(it)));
                 self.local.push(local);
             }
             _ => {}

@@ -1,0 +1,93 @@
+//! Tests of `.ci/run` and its cache, on a small workspace whose xtask prints a word.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::shell::root;
+
+struct Machine(TempDir);
+
+impl Machine {
+    /// Creates a machine that has a library outside any checkout.
+    fn new() -> Self {
+        let machine = Self(TempDir::new().unwrap());
+        let library = machine.0.path().join("library");
+        write(&library, "Cargo.toml", &package("library"));
+        write(&library, "src/lib.rs", "");
+        machine
+    }
+
+    fn checkout(&self, name: &str, main: &str) -> PathBuf {
+        let folder = self.0.path().join(name);
+        let library = self.0.path().join("library");
+        let dependency = format!("[dependencies]\nlibrary.path = '{}'", library.display());
+        write(&folder, "Cargo.toml", &(package("xtask") + &dependency));
+        write(&folder, "src/main.rs", &format!("fn main() {{ {main} }}"));
+        write(&folder, "clients/plugin/Cargo.toml", &package("plugin"));
+        write(&folder, "clients/plugin/src/lib.rs", "");
+        write(&folder, ".cargo/config.toml", "alias.xtask = 'run --'");
+        write(&folder, "xtask/rustc.sh", "");
+        for path in [".ci/run", ".ci/cache", "rust-toolchain.toml"] {
+            let text = fs::read_to_string(root().join(path)).unwrap();
+            write(&folder, path, &text);
+        }
+        folder
+    }
+
+    /// Returns whether CI passes in a checkout, and what it printed.
+    fn run(&self, checkout: &Path) -> (bool, String) {
+        let ended = Command::new("bash")
+            .arg(checkout.join(".ci/run"))
+            .env("XDG_CACHE_HOME", self.0.path().join("cache"))
+            .env("CARGO_TERM_COLOR", "never")
+            .env_remove("CARGO_TARGET_DIR")
+            .output()
+            .unwrap();
+        let printed = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();
+        assert!(!printed.contains("not saved"), "{printed}");
+        (ended.status.success(), printed)
+    }
+}
+
+fn package(name: &str) -> String {
+    format!("[workspace]\n[package]\nname = '{name}'\nedition = '2024'\n")
+}
+
+fn write(folder: &Path, path: &str, text: &str) {
+    let path = folder.join(path);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+}
+
+#[test]
+fn a_second_checkout_reuses_tools_and_libraries_but_compiles_its_own_code() {
+    let machine = Machine::new();
+    // Its sources are older than the other's build, so cargo would take that build for its own.
+    let second = machine.checkout("second", r#"panic!("the second")"#);
+    let first = machine.checkout("first", r#"std::fs::write(".tools/tool", "").unwrap()"#);
+    let (passed, printed) = machine.run(&first);
+    assert!(passed && printed.contains("Compiling library"), "{printed}");
+    fs::remove_dir_all(first).unwrap();
+
+    let (passed, printed) = machine.run(&second);
+    assert!(!passed && printed.contains("the second"), "{printed}");
+    assert!(!printed.contains("Compiling library"), "{printed}");
+    assert!(second.join(".tools/tool").exists());
+
+    write(&second, "xtask/rustc.sh", "other options");
+    let (_, printed) = machine.run(&second);
+    assert!(printed.contains("Compiling library"), "{printed}");
+}
+
+#[test]
+fn a_checkout_that_has_a_build_keeps_it() {
+    let machine = Machine::new();
+    let checkout = machine.checkout("checkout", "");
+    fs::create_dir_all(checkout.join("target/debug")).unwrap();
+    assert!(machine.run(&checkout).0);
+    assert!(checkout.join("target/debug/xtask").exists());
+    assert!(!machine.0.path().join("cache").exists());
+}
