@@ -95,8 +95,10 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/nexus-ci
-          key: ci-${{ hashFiles('**/Cargo.lock', 'rust-toolchain.toml', 'xtask/rustc.sh', 'xtask/src/setup/*', 'clients/requirements.txt') }}
-          restore-keys: ci-
+          key: >-
+            ci-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'xtask/rustc.sh', 'xtask/src/setup/*',
+            'clients/requirements.txt', 'deploy/fetch-model.sh', 'crates/nexus-console/package*.json',
+            'clients/typescript/package*.json') }}
       - run: bash .ci/run
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}

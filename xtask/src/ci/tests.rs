@@ -8,6 +8,12 @@ use tempfile::TempDir;
 
 use crate::shell::root;
 
+/// The scripts, and the files that they read.
+const COPIED: &str = ".ci/run .ci/cache rust-toolchain.toml xtask/rustc.sh xtask/src/setup/tools.rs \
+    clients/requirements.txt deploy/fetch-model.sh clients/typescript/package.json \
+    clients/typescript/package-lock.json crates/nexus-console/package.json \
+    crates/nexus-console/package-lock.json";
+
 struct Machine(TempDir);
 
 impl Machine {
@@ -29,8 +35,7 @@ impl Machine {
         write(&folder, "clients/plugin/Cargo.toml", &package("plugin"));
         write(&folder, "clients/plugin/src/lib.rs", "");
         write(&folder, ".cargo/config.toml", "alias.xtask = 'run --'");
-        write(&folder, "xtask/rustc.sh", "");
-        for path in [".ci/run", ".ci/cache", "rust-toolchain.toml"] {
+        for path in COPIED.split_whitespace() {
             let text = fs::read_to_string(root().join(path)).unwrap();
             write(&folder, path, &text);
         }
@@ -47,7 +52,7 @@ impl Machine {
             .output()
             .unwrap();
         let printed = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();
-        assert!(!printed.contains("not saved"), "{printed}");
+        assert!(!printed.contains("not be saved"), "{printed}");
         (ended.status.success(), printed)
     }
 }
@@ -66,19 +71,20 @@ fn write(folder: &Path, path: &str, text: &str) {
 fn a_second_checkout_reuses_tools_and_libraries_but_compiles_its_own_code() {
     let machine = Machine::new();
     // Its sources are older than the other's build, so cargo would take that build for its own.
-    let second = machine.checkout("second", r#"panic!("the second")"#);
+    let main = r#"panic!("has the tool: {}", std::fs::exists(".tools/tool").unwrap())"#;
+    let second = machine.checkout("second", main);
     let first = machine.checkout("first", r#"std::fs::write(".tools/tool", "").unwrap()"#);
     let (passed, printed) = machine.run(&first);
     assert!(passed && printed.contains("Compiling library"), "{printed}");
     fs::remove_dir_all(first).unwrap();
 
     let (passed, printed) = machine.run(&second);
-    assert!(!passed && printed.contains("the second"), "{printed}");
+    assert!(!passed && printed.contains("tool: true"), "{printed}");
     assert!(!printed.contains("Compiling library"), "{printed}");
-    assert!(second.join(".tools/tool").exists());
 
-    write(&second, "xtask/rustc.sh", "other options");
+    write(&second, "xtask/src/setup/tools.rs", "other tools");
     let (_, printed) = machine.run(&second);
+    assert!(printed.contains("tool: false"), "{printed}");
     assert!(printed.contains("Compiling library"), "{printed}");
 }
 
@@ -90,4 +96,20 @@ fn a_checkout_that_has_a_build_keeps_it() {
     assert!(machine.run(&checkout).0);
     assert!(checkout.join("target/debug/xtask").exists());
     assert!(!machine.0.path().join("cache").exists());
+}
+
+#[test]
+fn a_run_passes_while_the_cache_is_unusable_or_in_use() {
+    let machine = Machine::new();
+    let cache = machine.0.path().join("cache");
+    fs::write(&cache, "").unwrap();
+    let (passed, printed) = machine.run(&machine.checkout("first", ""));
+    assert!(passed && printed.contains("cannot be created"), "{printed}");
+
+    fs::remove_file(&cache).unwrap();
+    fs::create_dir_all(cache.join("nexus-ci")).unwrap();
+    let other_run = fs::File::open(cache.join("nexus-ci")).unwrap();
+    other_run.lock().unwrap();
+    let (passed, printed) = machine.run(&machine.checkout("second", ""));
+    assert!(passed && printed.contains("another run uses"), "{printed}");
 }
