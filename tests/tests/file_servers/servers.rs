@@ -8,12 +8,15 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use nexus_driver_opendal::{Service, WebDavLogin};
-use nexus_tests::{Process, WAIT_MAX, installed_tools, sh};
+use nexus_tests::http::encode;
+use nexus_tests::{Http, Polling, Process, WAIT_MAX, installed_tools, sh};
 use tempfile::TempDir;
 
 pub(super) const PASSWORD: &str = "sesame-7391";
 /// The password with a cheap hash. With `--pass`, rclone computes a slow one for every request.
 const USERS: &str = "ana:{SHA}y9h9/C9k3mNdBdA6DjD4rPH0eaI=\n";
+/// The user and the password, as an HTTP header's value.
+const LOGIN: &str = "Basic YW5hOnNlc2FtZS03Mzkx";
 
 /// `rclone serve webdav`, below the path `/dav`.
 pub(super) struct WebDav {
@@ -51,7 +54,12 @@ impl WebDav {
 
     pub(super) fn folder(&self, name: &str) -> (Service, String) {
         fs::create_dir(self.files.path().join(name)).unwrap();
-        outlast_cache();
+        // A listing that other requests began earlier may be cached without the folder.
+        let (http, target) = (Http::new(&self.host, "").without_key(), encode(name));
+        Polling::by_request().until("rclone to see the folder", || {
+            let request = http.request("PROPFIND", &format!("/dav/{target}"));
+            request.header("Authorization", LOGIN).send().status == 207
+        });
         let login = WebDavLogin::Password("ana".into(), PASSWORD.into());
         (
             Service::WebDav(format!("http://{}", self.host), login),

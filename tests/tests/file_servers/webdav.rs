@@ -37,7 +37,7 @@ fn certificates_are_checked() {
             &file(home, "node.key"),
         ])
     });
-    server.folder("f");
+    fs::create_dir(server.files.path().join("f")).unwrap();
     let node = home.start_with(&[
         ("NEXUS_MASTER_KEY", "env:MASTER"),
         ("MASTER", &"m".repeat(32)),
