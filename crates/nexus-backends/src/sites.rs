@@ -13,7 +13,6 @@ use nexus_app::mechanisms::SiteId;
 use nexus_app::site_groups::{SiteGroups, SiteMember};
 use nexus_config::Config;
 use nexus_config::stores::has_usual_objects;
-use nexus_driver_raft::{Disk, ROOT};
 use nexus_host::{Backend, OpenStores, SharedRecords, for_the_leader};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_services::zones::ListedZone;
@@ -209,11 +208,6 @@ impl SiteGroups for Groups {
 
     async fn detach(&self, zone: &ListedZone) -> Result<()> {
         let mut state = self.state(zone).lock_owned().await;
-        // If another task dropped the object store, its folder could still be locked when it is needed.
-        let _stays_open = match &*state {
-            State::Running(member) => member.disk.open(ROOT).await.ok(),
-            _ => None,
-        };
         state.stop().await;
         Folder::of(&self.config, zone)?.detach().await
     }

@@ -71,6 +71,12 @@ impl LocalObjectStore {
         Self::open_on(Arc::new(disk), config, clock, reserve)
     }
 
+    /// Returns whether the store in `root` is open or still closing, in this or another process.
+    #[must_use]
+    pub fn is_locked(root: &Path) -> bool {
+        RealDisk::is_locked(root)
+    }
+
     /// Opens the store on a simulated disk. `config.root` is ignored.
     ///
     /// # Errors

@@ -42,7 +42,7 @@ type Arrivals = mpsc::Sender<(String, DuplexStream)>;
 #[derive(nexus_macros::SendSync)]
 pub(super) struct Member {
     cluster: Cluster,
-    pub(super) disk: Arc<MemberDisk>,
+    disk: Arc<MemberDisk>,
     folder: Folder,
     opened: Mutex<Option<Opened>>,
     /// Why the member can no longer run.

@@ -27,6 +27,7 @@ use losses::{RealFilesystemSync, in_parallel};
 use root::Root;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
+const LOCK_FILE: &str = "LOCK";
 const FILE_MODE: Mode = Mode::RUSR.union(Mode::WUSR);
 const DIR_MODE: Mode = Mode::RWXU;
 
@@ -50,6 +51,11 @@ impl RealDisk {
             ledger: Ledger::of(root),
             _lock: lock,
         })
+    }
+
+    pub(crate) fn is_locked(root: &Path) -> bool {
+        let tried = File::open(root.join(LOCK_FILE)).map(|file| file.try_lock_shared());
+        matches!(tried, Ok(Err(std::fs::TryLockError::WouldBlock)))
     }
 
     /// Makes the disk behave as it does on a kernel without `openat2`.
@@ -282,7 +288,7 @@ fn is_missing(dir: &Path) -> bool {
 
 fn lock(root: &OwnedFd) -> Result<File> {
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::CLOEXEC | OFlags::NOFOLLOW;
-    let opened = rustix::fs::openat(root, "LOCK", flags, FILE_MODE);
+    let opened = rustix::fs::openat(root, LOCK_FILE, flags, FILE_MODE);
     let file = File::from(opened.map_err(|errno| Failure::from(io::Error::from(errno)))?);
     match file.try_lock() {
         Ok(()) => Ok(file),

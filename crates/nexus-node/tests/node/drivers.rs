@@ -1,5 +1,10 @@
 //! Tests which store drivers a configuration may name.
 
+use std::sync::Arc;
+
+use nexus_backends::local_objects;
+use nexus_config::registry::Location;
+use nexus_config::stores::config_of;
 use nexus_kernel::Kind;
 use nexus_node::{Config, Node};
 
@@ -133,5 +138,23 @@ fn the_metastore_may_be_named_by_its_deployment() {
             (config.stores.metastore.scheme(), config.requires_cluster),
             ("redb", is_cluster)
         );
+    }
+}
+
+/// A site reopens a zone's contents when it leaves the zone, while another task may be closing them.
+#[test]
+fn a_site_opens_a_store_that_is_still_closing() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = Config::with([("sites.address", "127.0.0.1:12100")]).unwrap();
+    let zone = config_of(&root, "team", None).unwrap();
+    let open = || local_objects::open(Location::new(&zone.stores.objects, folder.path(), &zone));
+    let mut store = open().unwrap();
+    for _ in 0..50 {
+        let closing = Arc::downgrade(&store);
+        std::thread::spawn(move || drop(store));
+        while closing.strong_count() > 0 {
+            std::hint::spin_loop();
+        }
+        store = open().unwrap();
     }
 }
