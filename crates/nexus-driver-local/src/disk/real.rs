@@ -54,8 +54,12 @@ impl RealDisk {
     }
 
     pub(crate) fn is_locked(root: &Path) -> bool {
-        let tried = File::open(root.join(LOCK_FILE)).map(|file| file.try_lock_shared());
-        matches!(tried, Ok(Err(std::fs::TryLockError::WouldBlock)))
+        File::open(root.join(LOCK_FILE)).is_ok_and(|file| {
+            let tried = file.try_lock_shared();
+            // Closing would not release the lock while a child that is being started has a copy of the file.
+            drop(file.unlock());
+            matches!(tried, Err(std::fs::TryLockError::WouldBlock))
+        })
     }
 
     /// Makes the disk behave as it does on a kernel without `openat2`.
