@@ -16,7 +16,7 @@ pub(super) const PASSWORD: &str = "sesame-7391";
 /// The password with a cheap hash. With `--pass`, rclone computes a slow one for every request.
 const USERS: &str = "ana:{SHA}y9h9/C9k3mNdBdA6DjD4rPH0eaI=\n";
 /// The user and the password, as an HTTP header's value.
-const LOGIN: &str = "Basic YW5hOnNlc2FtZS03Mzkx";
+pub(super) const BASIC: &str = "Basic YW5hOnNlc2FtZS03Mzkx";
 
 /// `rclone serve webdav`, below the path `/dav`.
 pub(super) struct WebDav {
@@ -58,7 +58,7 @@ impl WebDav {
         let (http, target) = (Http::new(&self.host, "").without_key(), encode(name));
         Polling::by_request().until("rclone to see the folder", || {
             let request = http.request("PROPFIND", &format!("/dav/{target}"));
-            request.header("Authorization", LOGIN).send().status == 207
+            request.header("Authorization", BASIC).send().status == 207
         });
         let login = WebDavLogin::Password("ana".into(), PASSWORD.into());
         (

@@ -9,12 +9,10 @@ use nexus_tests::{Cli, Home, WAIT_MAX};
 
 use super::commands::{set_credential, start, work_beside};
 use super::loopback;
-use super::servers::{PASSWORD, WebDav, outlast_cache};
+use super::servers::{BASIC, PASSWORD, WebDav, outlast_cache};
 use crate::sharing::{ok, refused};
 
 const TOKEN: &str = "a.b-c_d+e/f==";
-/// The user and the password of the server.
-const BASIC: &str = "Basic YW5hOnNlc2FtZS03Mzkx";
 
 fn work(cli: &Cli, server: &WebDav) {
     work_beside(cli, &|text| {

@@ -1,4 +1,4 @@
-//! Tests of `.ci/run` and its cache, on a small workspace whose xtask prints a word.
+//! Tests of `.ci/run` and its cache, on a small workspace with one library.
 
 use std::fs;
 use std::path::{Path, PathBuf};
