@@ -11,22 +11,28 @@ use crate::shell::{Cargo, Steps, run, run_quietly};
 use crate::workspace::Workspace;
 use crate::{Options, tidy};
 
-/// Runs the quick checks, then `groups`, and then the checks that need a build or a tool.
+/// Runs the quick checks and `groups`, and then the checks that need a build or a tool.
 pub(crate) fn check(mut options: Options, groups: Vec<Group>) -> Result<()> {
     let (cargo, workspace) = (options.cargo(), Workspace::read()?);
     let mut setup = Setup::start(&[vec![LINTERS], tools_of(&groups)].concat(), options)?;
     // The user has agreed, so the groups need not ask again.
     options.install = true;
-    let mut steps = Steps::default();
-    // `cargo fmt` does not resolve dependencies, so it does not accept `--locked`.
-    steps.step("fmt", || Cargo { locked: false }.run("fmt --all --check"));
-    steps.step("tidy", tidy::check);
-    steps.step("package", || package(cargo, &workspace));
-    Plan {
+    let plan = Plan {
         groups,
         ..Plan::default()
-    }
-    .run(options, &mut steps);
+    };
+    let (mut steps, mut quick) = (Steps::default(), Steps::default());
+    // The quick checks use one core, so the build starts beside them.
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            // `cargo fmt` does not resolve dependencies, so it does not accept `--locked`.
+            quick.step("fmt", || Cargo { locked: false }.run("fmt --all --check"));
+            quick.step("tidy", tidy::check);
+            quick.step("package", || package(cargo, &workspace));
+        });
+        plan.run(options, &mut steps);
+    });
+    steps.append(quick);
     steps.step("linters", || setup.finish());
     let linters = setup::folder().join("linters/bin");
     // Advisories are left out, because a new one would fail a change that did not cause it.

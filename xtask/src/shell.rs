@@ -208,6 +208,15 @@ impl Steps {
         }
     }
 
+    /// Adds the results of steps that ran beside these.
+    pub(crate) fn append(&mut self, other: Self) {
+        self.report.extend(other.report);
+        self.failed.extend(other.failed);
+        for (reason, count) in other.skipped {
+            *self.skipped.entry(reason).or_default() += count;
+        }
+    }
+
     /// Prints the result and duration of each step, and fails if any step failed.
     pub(crate) fn finish(self) -> Result<()> {
         println!("──\n{}", self.report.join("\n"));

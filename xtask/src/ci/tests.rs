@@ -1,4 +1,4 @@
-//! Tests of `.ci/run` and its cache, on a small workspace with one library.
+//! Tests of `.ci/run` and its helpers, on a small workspace with one library.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,8 @@ use tempfile::TempDir;
 use crate::shell::root;
 
 /// The scripts, and the files that they read.
-const COPIED: &str = ".ci/run .ci/cache rust-toolchain.toml xtask/rustc.sh xtask/src/setup/tools.rs \
-    clients/requirements.txt deploy/fetch-model.sh clients/typescript/package.json \
+const COPIED: &str = ".ci/run .ci/cache .ci/temp-disk rust-toolchain.toml xtask/rustc.sh \
+    xtask/src/setup/tools.rs clients/requirements.txt deploy/fetch-model.sh clients/typescript/package.json \
     clients/typescript/package-lock.json crates/nexus-console/package.json \
     crates/nexus-console/package-lock.json";
 
@@ -86,6 +86,19 @@ fn a_second_checkout_reuses_tools_and_libraries_but_compiles_its_own_code() {
     let (_, printed) = machine.run(&second);
     assert!(printed.contains("tool: false"), "{printed}");
     assert!(printed.contains("Compiling library"), "{printed}");
+}
+
+#[test]
+fn the_temporary_disk_passes_on_a_failure_and_leaves_nothing_behind() {
+    let folder = TempDir::new().unwrap();
+    let ended = Command::new("bash")
+        .arg(root().join(".ci/temp-disk"))
+        .args(["sh", "-c", "rm $(mktemp) && exit 3"])
+        .env("TMPDIR", folder.path())
+        .output()
+        .unwrap();
+    assert_eq!(ended.status.code(), Some(3), "{ended:?}");
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
 }
 
 #[test]

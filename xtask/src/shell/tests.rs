@@ -18,6 +18,14 @@ fn one_failed_step_fails_the_whole_and_the_others_still_run() {
 }
 
 #[test]
+fn a_step_that_failed_beside_the_others_fails_the_whole() {
+    let (mut steps, mut beside) = (Steps::default(), Steps::default());
+    beside.step("beside", || bail!("no"));
+    steps.append(beside);
+    assert!(steps.finish().unwrap_err().to_string().contains("beside"));
+}
+
+#[test]
 fn a_program_that_fails_is_an_error_that_names_it() {
     let error = run("false", ["at", "all"]).expect_err("it always fails");
     assert_eq!(error.to_string(), "`false at all` failed: exit status: 1");
