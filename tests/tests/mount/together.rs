@@ -217,6 +217,40 @@ for _ in range(15):
 base.close()
 ";
 
+/// Opens a database in WAL mode on one mount, and then on the other. SQLite would retry the refused lock
+/// for ten seconds, so the program asks for that lock itself.
+const WAL: &str = "
+import fcntl, sqlite3, subprocess, sys
+def insert(directory):
+    base = sqlite3.connect(directory + '/wal.db', isolation_level=None)
+    base.executescript('pragma journal_mode = wal; create table if not exists t (n); insert into t values (1)')
+    return base
+def may_connect(path):
+    lock = 'import fcntl, sys; fcntl.lockf(open(sys.argv[1]), fcntl.LOCK_SH | fcntl.LOCK_NB, 1, 128)'
+    ended = subprocess.run([sys.executable, '-Sc', lock, path], capture_output=True)
+    assert ended.returncode == 0 or b'busy' in ended.stderr, ended
+    return ended.returncode == 0
+here, there = sys.argv[1:]
+first = insert(here)
+assert may_connect(here + '/wal.db-shm') and not may_connect(there + '/wal.db-shm')
+first.close()
+second = insert(there)
+assert second.execute('select count(*) from t').fetchone() == (2,)
+second.execute('drop table t')
+second.close()
+with open(here + '/other', 'w+') as other:
+    fcntl.lockf(other, fcntl.LOCK_SH, 1, 128)
+    assert may_connect(there + '/other')
+";
+
+#[test]
+fn sqlite_in_wal_mode_is_open_on_one_mount_at_a_time() {
+    on_two_mounts(|here, there| {
+        let mut python = Command::new("python3");
+        nexus_tests::run(python.args(["-Sc", WAL]).args([here, there]));
+    });
+}
+
 /// An SQLite database that two mounts write to keeps every commit.
 #[test]
 fn sqlite_keeps_the_commits_of_two_mounts() {

@@ -12,9 +12,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_kernel::{Error, Result, Revision};
+use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
+use nexus_service_api::helpers::none_if;
 
 use crate::files::handles::Handle;
 use crate::session::Session;
@@ -29,6 +30,8 @@ use table::{OtherReleases, Refused};
 
 /// The maximum number of file locks that one mount may hold.
 pub const FILE_LOCKS_MAX: usize = 65_536;
+/// The byte of an SQLite database's `-shm` file that each connection locks before it maps the file.
+const WAL_INDEX_IN_USE: Range<u64> = 128..129;
 
 /// The owner of one mount's file locks. Dropping it releases them.
 pub struct Locker {
@@ -84,7 +87,8 @@ impl Handle {
     ///
     /// `Conflict` with the fact `locked` if another owner holds a conflicting lock, `LimitExceeded`
     /// with the fact `locks_max`, and `NotFound`. `PermissionDenied` without access; an exclusive
-    /// lock requires write access.
+    /// lock requires write access. `Conflict` with the fact `busy` if the lock would let a second
+    /// locker open an SQLite database in WAL mode.
     pub async fn lock(&self, locker: &Locker, lock: &FileLock) -> Result<Revision> {
         let (session, ino) = (self.session(), self.ino());
         let action = match lock.exclusive {
@@ -94,11 +98,25 @@ impl Handle {
         let _admitted = self.admit_change().await?;
         session.caller.permit_inode(action, ino).await?;
         check_range(&lock.range)?;
-        let taken = session.zone.file_locks.take(locker.number, ino, lock);
+        let locks = &session.zone.file_locks;
+        let taken = match self.opens_wal_index(lock).await? {
+            true => locks.take_within_locker(locker.number, ino, lock),
+            false => locks.take(locker.number, ino, lock),
+        };
         match taken.map_err(|refused| refused.of(ino))? {
             OtherReleases::Some => session.zone.revision().await,
             OtherReleases::None => Ok(Revision::ZERO),
         }
+    }
+
+    /// Returns whether a lock is that of a new connection to an SQLite database in WAL mode. Such
+    /// connections share memory, which two mounts do not, and would overwrite each other's commits.
+    async fn opens_wal_index(&self, lock: &FileLock) -> Result<bool> {
+        if lock.range != WAL_INDEX_IN_USE || lock.exclusive {
+            return Ok(false);
+        }
+        let path = none_if(Kind::NotFound, self.session().path_of(self.ino()).await)?;
+        Ok(path.is_some_and(|path| path.ends_with("-shm")))
     }
 
     /// Releases whatever `lock`'s owner holds in the range of `lock`. Returns whether the owner
@@ -155,6 +173,11 @@ impl Refused {
                 Error::conflict("another owner holds a conflicting lock on these bytes")
                     .with("locked", true)
             }
+            Self::OtherLocker => Error::conflict(
+                "this SQLite database is open in WAL mode on another mount; close it there, or \
+                 set its journal_mode to DELETE",
+            )
+            .with("busy", true),
             Self::Deadlock => Error::conflict(
                 "deadlock: the holder of this lock is waiting for one of your locks; \
                  release yours first",

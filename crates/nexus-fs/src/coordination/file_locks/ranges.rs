@@ -40,6 +40,12 @@ impl<H: Copy + PartialEq> Ranges<H> {
         })
     }
 
+    /// Returns the holder of each lock that overlaps `range`.
+    pub(super) fn holders(&self, range: &Range<u64>) -> impl Iterator<Item = H> {
+        let locks = self.0.iter().filter(|held| overlap(&held.range, range));
+        locks.map(|held| held.holder)
+    }
+
     /// Returns a lock of `holder` that overlaps `range`.
     pub(super) fn held(&self, holder: H, range: &Range<u64>) -> Option<&Held<H>> {
         let is_concerned = |held: &&Held<H>| held.holder == holder && overlap(&held.range, range);

@@ -69,6 +69,7 @@ pub(super) enum OtherReleases {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
     Locked,
+    OtherLocker,
     Deadlock,
     TooMany,
 }
@@ -127,6 +128,22 @@ impl FileLocks {
     ) -> Result<OtherReleases, Refused> {
         let (file, new) = ((ino, lock.kind), held(locker, lock));
         self.0.lock().take(file, new)
+    }
+
+    /// Takes a lock that only the owners of one locker may share.
+    pub(super) fn take_within_locker(
+        &self,
+        locker: u64,
+        ino: Ino,
+        lock: &FileLock,
+    ) -> Result<OtherReleases, Refused> {
+        let (file, mut table) = ((ino, lock.kind), self.0.lock());
+        let is_taken =
+            |on: &FileState| on.ranges.holders(&lock.range).any(|it| it.locker != locker);
+        if table.files.get(&file).is_some_and(is_taken) {
+            return Err(Refused::OtherLocker);
+        }
+        table.take(file, held(locker, lock))
     }
 
     /// Releases a range, and returns whether the owner still has other locks on the file.
