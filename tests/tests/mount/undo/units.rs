@@ -109,10 +109,7 @@ fn a_database_is_undone_wholly_or_is_a_conflict() {
     let refused = report(&team.lead, undo, INCOMPLETE);
     assert_eq!(refused["conflicts"][0]["path"], "/app.db", "{refused}");
     drop(writer);
-    // Linux does not wait for the release of a file that is closed.
-    Polling::by_process().until("the undo of the closed database", || {
-        team.lead.run(undo.split(' ')).status.success()
-    });
+    ok(&team.lead, undo);
     mount.unmount();
     assert_eq!(sql(&team.ann_key, ""), "1");
 

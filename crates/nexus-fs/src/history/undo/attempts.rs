@@ -1,9 +1,11 @@
 //! Repeats the attempt at one commit until it has what it needs and wins against other writers.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
+use tokio::time::{Instant, sleep};
 
 use super::busy;
 use super::parents::Parents;
@@ -13,6 +15,10 @@ use super::work::{Attempt, Choices, Outcome, Work};
 use crate::session::Session;
 use crate::steps::ATTEMPTS_MAX;
 
+/// How long to wait for open databases. A mount reports a close only after the program has gone on.
+const CLOSE_WAIT: Duration = Duration::from_secs(1);
+const CLOSE_POLL: Duration = Duration::from_millis(10);
+
 /// What earlier attempts have found out.
 #[derive(Default)]
 pub(super) struct Attempts {
@@ -20,6 +26,7 @@ pub(super) struct Attempts {
     trees: Vec<DeletedTree>,
     texts: Texts,
     count: usize,
+    has_waited: bool,
 }
 
 impl Attempts {
@@ -60,6 +67,7 @@ impl Attempts {
             lost,
             choices,
             discarded,
+            has_waited: self.has_waited,
         };
         let attempt = work.attempt(session, self.count, &mut self.texts).await?;
         drop(held);
@@ -78,9 +86,21 @@ impl Attempts {
                 }
                 (self.parents, self.trees) = (parents, Vec::new());
             }
+            Attempt::Open(databases) => {
+                wait_for_close(session, &databases).await;
+                self.has_waited = true;
+            }
             Attempt::Lost => tokio::task::yield_now().await,
         }
         self.count += 1;
         Ok(None)
+    }
+}
+
+async fn wait_for_close(session: &Session, databases: &[u64]) {
+    let is_open = |ino: &u64| session.zone.handles.is_being_written(*ino);
+    let end = Instant::now() + CLOSE_WAIT;
+    while databases.iter().any(is_open) && Instant::now() < end {
+        sleep(CLOSE_POLL).await;
     }
 }

@@ -67,6 +67,9 @@ impl Work<'_> {
                 Box::pin(self.analyse(session, &tx, (rows, handovers), &classifier, texts)).await?;
             let planned =
                 Box::pin(self.finalise_plan(session, &tx, &mut analysis, &classifier)).await?;
+            if !self.has_waited && !analysis.units.open.is_empty() {
+                return Ok(Attempt::Open(analysis.units.open));
+            }
             if let Some(parents) =
                 Box::pin(self.better_parents(&tx, &analysis.rows, &planned)).await?
             {

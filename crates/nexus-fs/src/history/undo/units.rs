@@ -58,6 +58,8 @@ pub(super) struct Units {
     pub refreshed: BTreeSet<u64>,
     /// The git directories that keep selected work.
     pub repositories: Vec<u64>,
+    /// The databases that are a conflict because a program has them open.
+    pub open: Vec<u64>,
 }
 
 impl Unit {
@@ -173,6 +175,7 @@ impl Units {
                     let now = check.tx.view().dentry(name.0, &name.1).await?;
                     changed = now.map_or(changed, |(entry, _)| entry.ino);
                     is_open = check.session.zone.handles.is_being_written(changed);
+                    self.open.extend(is_open.then_some(changed));
                     check
                         .restores_database(then, name, &parents.generations(name.0))
                         .await

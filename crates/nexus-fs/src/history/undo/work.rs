@@ -36,6 +36,8 @@ pub(super) enum Attempt {
     Deleted(Vec<DeletedTree>),
     /// The next attempt can do better with these directories.
     Parents(Parents),
+    /// These databases are open, and may be about to close.
+    Open(Vec<u64>),
 }
 
 pub(super) struct Outcome {
@@ -64,6 +66,8 @@ pub(super) struct Work<'w> {
     pub choices: &'w Choices,
     /// The inodes at the paths to discard.
     pub discarded: &'w BTreeSet<u64>,
+    /// Whether an open database is a conflict, because an earlier attempt has waited for it.
+    pub has_waited: bool,
 }
 
 /// A final plan, which produces a valid tree.
