@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use nexus_tests::{Cli, Home, Node, Polling, sh};
+use nexus_tests::{Cli, Home, Node, Polling, run, sh};
 
 use super::remote::Remote;
 use crate::proposing::proposing_key;
@@ -115,4 +115,97 @@ fn a_database_is_accepted_only_when_its_author_has_closed_it() {
     assert_eq!(lines.next().unwrap().unwrap(), "[(3,)]");
     ok(&admin, &reviewed(&admin));
     assert_eq!(ok(&admin, "ls /p"), "d.db");
+}
+
+/// Runs SQL in the database `p/d.db` of a mount, checks the database, and returns its rows.
+fn sql(mounted: &Remote, statements: &str) -> String {
+    let program = "
+import sqlite3, sys
+db = sqlite3.connect('p/d.db')
+db.executescript(sys.argv[1])
+assert db.execute('pragma integrity_check').fetchall() == [('ok',)]
+print(*(x for x, in db.execute('select x from t')))
+db.close()
+";
+    let mut python = Command::new("python3");
+    run(python
+        .args(["-c", program, statements])
+        .current_dir(mounted.root()))
+}
+
+/// Keeps `p/d.db` open during `meanwhile`, having only read it, and then inserts the row 3.
+fn while_reading(mounted: &Remote, meanwhile: impl FnOnce()) {
+    let program = "
+import sqlite3, sys
+db = sqlite3.connect('p/d.db', isolation_level=None)
+print(db.execute('select * from t').fetchall(), flush=True)
+sys.stdin.read()
+db.execute('insert into t values(3)')
+db.close()
+";
+    let mut python = Command::new("python3");
+    let python = python.args(["-c", program]).current_dir(mounted.root());
+    let reader = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut reader = reader.expect("Python is installed");
+    let mut lines = BufReader::new(reader.stdout.take().expect("it is piped")).lines();
+    assert!(lines.next().is_some());
+    meanwhile();
+    assert!(reader.wait().expect("it was started").success());
+}
+
+const IN_WAL_MODE: &str = "pragma journal_mode=wal; create table t(x); insert into t values(1)";
+
+#[test]
+fn a_database_is_not_replaced_under_a_program_that_has_it_open() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+    ok(&admin, "mkdir /p");
+    let person = Remote::mount(node.cli());
+    sql(&person, IN_WAL_MODE);
+    let agent = Remote::mount(node.cli_with(&secret));
+    sql(&agent, "insert into t values(2)");
+    agent.unmount();
+    while_reading(&person, || {
+        refused(&admin, &reviewed(&admin), "SQLite database open");
+    });
+    assert_eq!(sql(&person, ""), "1 3");
+}
+
+#[test]
+fn a_proposal_follows_what_others_stage_in_git() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+    let git = |key: &str, script: &str| {
+        let setup = "mkdir -p p; cd p; commit='git -c user.name=a -c user.email=a@b commit -qam'";
+        in_new_mount(&node, key, &format!("{setup}; {script}"))
+    };
+    let start = "git init -q --template=; touch a b; git add .; $commit start";
+    git(node.key(), start);
+    git(&secret, "echo agent > a; $commit agent");
+    git(node.key(), "echo mine > b; git add b");
+    assert_eq!(git(&secret, "git status -s"), "M  b");
+    ok(&admin, &reviewed(&admin));
+    let found = git(node.key(), "git fsck >&2; git status -s; git show HEAD:a");
+    assert_eq!(found, "M  b\nagent");
+}
+
+#[test]
+fn a_proposal_does_not_follow_a_database_that_its_author_has_open() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+    ok(&admin, "mkdir /p");
+    let person = Remote::mount(node.cli());
+    sql(&person, IN_WAL_MODE);
+    let agent = Remote::mount(node.cli_with(&secret));
+    while_reading(&agent, || {
+        sql(&person, "insert into t values(2)");
+        let listed = node.cli_with(&secret).run(["ls", "/p"]);
+        assert!(String::from_utf8_lossy(&listed.stderr).contains("SQLite database open"));
+    });
+    agent.unmount();
+    assert!(!admin.run(reviewed(&admin).split(' ')).status.success());
+    assert_eq!(sql(&person, ""), "1 2");
 }

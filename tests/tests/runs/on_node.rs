@@ -119,6 +119,32 @@ fn a_keep_overwrites_no_commit_of_a_repository_in_which_both_sides_committed() {
 }
 
 #[test]
+fn a_keep_merges_what_both_sides_have_staged() {
+    let home = Home::new();
+    let node = home.start();
+    Desk::with("true").sh(&format!(
+        r#"export NEXUS_URL={} NEXUS_API_KEY={}
+        git='git -c user.name=a -c user.email=a@b -c maintenance.auto=false'
+        on() {{ name=$1; shift; nexus run -q --on nx:/p --name $name -- sh -ec "$*"; }}
+        nexus write -p /p/a a; nexus write /p/b b
+        on start "git init -qb main --template=; git add .; $git commit -qm start"; nexus run keep start
+        on one "echo one > a; $git commit -qam one"
+        on look 'touch -d yesterday b; git status'; nexus run keep look; nexus run keep one
+        same "$(on check 'git status -s; git log --format=%s' | xargs)" "one start"
+        on two "echo two > a; $git commit -qam two"
+        on stage 'echo mine > b; git add b'; nexus run keep stage
+        nexus run keep two
+        same "$(on again 'git fsck >&2; git status -s; git log --format=%s' | xargs)" "M b two one start"
+        on three "echo three | tee a b; $git commit -qam three"
+        on restage 'echo other > b; git add b'; nexus run keep restage
+        refused /p/.git/index nexus run keep three; nexus run keep three --skip-conflicts
+        same "$(on last 'git fsck >&2; git status -s; git show :b' | xargs)" "M b other""#,
+        node.url(),
+        node.key()
+    ));
+}
+
+#[test]
 fn a_keep_leaves_a_repository_whole_that_the_run_removed_while_you_committed() {
     let home = Home::new();
     let node = home.start();

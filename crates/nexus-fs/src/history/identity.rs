@@ -22,6 +22,7 @@ use crate::{keys, path};
 mod backups;
 mod evidence;
 mod following;
+mod git_index;
 mod names;
 mod rule;
 mod saves;
@@ -30,12 +31,12 @@ mod transfers;
 mod units;
 
 pub use backups::{is_backup, is_rotated};
+pub(crate) use git_index::merge_indexes;
+pub use git_index::staged;
 pub(crate) use rule::{Likeness, Verdict};
 pub(crate) use saves::Role;
 pub(crate) use units::{Directories, has_same_entries, is_database, is_object};
-pub use units::{
-    GIT_HEAD, GIT_INDEX, GIT_LAYOUT, GIT_OBJECTS, INDEX_BYTES_MAX, PAGE_BYTES_MIN, staged,
-};
+pub use units::{GIT_HEAD, GIT_INDEX, GIT_LAYOUT, GIT_OBJECTS, INDEX_BYTES_MAX, PAGE_BYTES_MIN};
 
 /// The longest pause between two steps of one save, in nanoseconds.
 pub const PAUSE_MAX: u64 = 10_000_000_000;

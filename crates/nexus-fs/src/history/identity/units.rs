@@ -7,6 +7,7 @@ use nexus_kernel::{Kind, Result, Revision};
 use nexus_service_api::helpers::none_if;
 use nexus_text::sqlite;
 
+use super::git_index::staged;
 use crate::path::DEPTH_MAX;
 use crate::records::{InodeRecord, place};
 use crate::tree::Tree;
@@ -137,47 +138,4 @@ pub(crate) async fn has_same_entries(tree: &Tree, states: [&InodeRecord; 2]) -> 
     let [one, other] = states.map(|it| tree.content.bytes(it, 0..it.size));
     let (one, other) = (one.await?, other.await?);
     Ok(staged(&one).is_some_and(|entries| Some(entries) == staged(&other)))
-}
-
-/// Returns the mode of each entry of an index, and its hash, flags and path. This reads versions 2
-/// and 3 with SHA-1, as gitformat-index(5) describes them.
-#[must_use]
-pub fn staged(index: &[u8]) -> Option<Vec<[&[u8]; 2]>> {
-    const EXTENDED: u16 = 0x4000;
-    const LENGTH: u16 = 0x0fff;
-    let [2 | 3, rest @ ..] = index.strip_prefix(b"DIRC\0\0\0")? else {
-        return None;
-    };
-    let (count, mut rest) = rest.split_first_chunk()?;
-    let mut entries = Vec::new();
-    for _ in 0..u32::from_be_bytes(*count) {
-        let flags = u16::from_be_bytes(*rest.get(60..)?.first_chunk()?);
-        let path = if flags & EXTENDED == 0 { 62 } else { 64 };
-        let length = memchr::memchr(0, rest.get(path..)?)?;
-        if length != usize::from(flags & LENGTH) {
-            return None;
-        }
-        entries.push([&rest[24..28], &rest[40..path + length]]);
-        rest = rest.get((path + length + 1).next_multiple_of(8)..)?;
-    }
-    Some(entries)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::staged;
-
-    #[test]
-    fn only_the_cached_attributes_of_an_index_entry_are_ignored() {
-        let index = [b"DIRC\0\0\0\x02\0\0\0\x01", &[7; 60][..], b"\0\x01a\0"].concat();
-        for at in 0..index.len() {
-            assert_eq!(staged(&index[..at]), None);
-            for byte in (0..=u8::MAX).filter(|byte| *byte != index[at] && (at, *byte) != (7, 3)) {
-                let mut changed = index.clone();
-                changed[at] = byte;
-                let is_cached = (12..36).contains(&at) || (40..52).contains(&at);
-                assert_eq!(staged(&changed) == staged(&index), is_cached, "{at}");
-            }
-        }
-    }
 }

@@ -128,6 +128,11 @@ impl<'r> Job<'r> {
         };
         let mut report = self.report(&tx, &sides, &mut plan).await?;
         let is_decided = report.conflicts.iter().all(|it| it.resolved);
+        if is_decided {
+            // In a dry run too, so that a merge of several zones does not stop halfway.
+            let is_closed = databases::check_closed_in_target(self.session, &sides, &report);
+            Box::pin(is_closed).await?;
+        }
         let is_unchecked = self.options.dry_run && selection.expected.is_none();
         if !is_decided || is_unchecked || selection.is_empty() {
             return Ok(Some(report));

@@ -15,6 +15,7 @@ use crate::compute::compute;
 use crate::content::{Placement, Stored};
 use crate::etag::Etag;
 use crate::history::authorship::author;
+use crate::history::identity::{GIT_INDEX, INDEX_BYTES_MAX, merge_indexes, staged};
 use crate::records::InodeRecord;
 use crate::text::encoding::{encode_like, setting_of};
 use crate::types::FileKind;
@@ -94,6 +95,11 @@ impl Planner<'_, '_> {
         ours: &TargetEntry,
     ) -> Result<()> {
         let resolution = self.resolutions.get(&ours.path).copied();
+        if resolution.is_none_or(|it| it.content.is_none())
+            && Box::pin(self.merge_index((path, source), before, theirs, ours)).await?
+        {
+            return Ok(());
+        }
         let text = self
             .merged_text(&ours.path, before, theirs, &ours.record)
             .await?;
@@ -130,6 +136,58 @@ impl Planner<'_, '_> {
         self.plan.note(kind, ours.path.clone());
         self.write((path, source), text.content, Some(theirs), ours);
         Ok(())
+    }
+
+    /// Plans a git index path by path, and returns whether the file is one that can be merged so. Even
+    /// `git status` rewrites an index, and one that lacks a merged commit's changes makes the next commit revert them.
+    async fn merge_index(
+        &mut self,
+        (path, source): (&str, u64),
+        before: Option<&InodeRecord>,
+        theirs: &InodeRecord,
+        ours: &TargetEntry,
+    ) -> Result<bool> {
+        let is_index = ours.path.rsplit('/').next() == Some(GIT_INDEX);
+        let Some(before) = before.filter(|_| is_index) else {
+            return Ok(false);
+        };
+        let (records, mut indexes) = ([before, &ours.record, theirs], <[Bytes; 3]>::default());
+        for (record, index) in records.into_iter().zip(&mut indexes) {
+            *index = self
+                .content(record, INDEX_BYTES_MAX)
+                .await?
+                .unwrap_or_default();
+        }
+        let strategy = self.strategy_at(&ours.path);
+        let theirs_win = strategy == MergeStrategy::Theirs;
+        let [_, our_index, their_index] = indexes.clone();
+        let merge = move || merge_indexes(indexes.each_ref().map(|it| &it[..]), theirs_win);
+        let Some((index, has_conflict)) = compute(merge).await? else {
+            return Ok(false);
+        };
+        if has_conflict {
+            self.conflict(MergeConflictKind::Content, ours.path.clone());
+            if !theirs_win && strategy != MergeStrategy::Ours {
+                return Ok(true);
+            }
+        }
+        let entries = staged(&index);
+        if entries == staged(&our_index) {
+            return Ok(true);
+        }
+        if entries == staged(&their_index) {
+            return self.take_content(path, source, theirs, ours).map(|()| true);
+        }
+        let content = self.stored(index.into()).await?;
+        let key = (ours.path.clone(), records.map(|it| it.etag.clone()));
+        let text = Text {
+            content: Arc::clone(&content),
+            is_marked: false,
+        };
+        self.texts.0.insert(key, Some(text));
+        self.plan.note(MergeChangeKind::Merged, ours.path.clone());
+        self.write((path, source), content, Some(theirs), ours);
+        Ok(true)
     }
 
     /// Returns the three-way merge of the texts, if it is clean or the strategy accepts conflict
@@ -208,7 +266,11 @@ impl Planner<'_, '_> {
 
     /// Returns the content of a file that is small enough to merge.
     async fn text(&self, record: &InodeRecord) -> Result<Option<Bytes>> {
-        if record.file_kind() != FileKind::File || record.size > MERGE_TEXT_BYTES_MAX {
+        self.content(record, MERGE_TEXT_BYTES_MAX).await
+    }
+
+    async fn content(&self, record: &InodeRecord, bytes_max: u64) -> Result<Option<Bytes>> {
+        if record.file_kind() != FileKind::File || record.size > bytes_max {
             return Ok(None);
         }
         let bytes = self.tx.tree().content.bytes(record, 0..record.size).await?;

@@ -1,14 +1,18 @@
-//! Keeps a merge from combining an SQLite database with a journal from the other side, or from
-//! accepting a journal that is in use.
+//! Keeps a merge from combining an SQLite database with a journal from the other side, and merges and
+//! updates from changing a database that is in use.
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use nexus_api::UpdateFork;
 use nexus_kernel::{Error, Result};
-use nexus_text::sqlite::{LOGS, database_of};
+use nexus_text::sqlite::{COMPANIONS, LOGS, database_of};
 
+use super::MergeChangeKind::{Attributes, Metadata};
 use super::change::Planner;
 use super::rehearsal::readable_paths;
 use super::sides::Sides;
+use super::{MergeChange, MergeReport, MergeStrategy};
 use crate::history::diff_tree::TreeChange;
 use crate::history::identity::{PAGE_BYTES_MIN, is_database};
 use crate::path;
@@ -78,50 +82,137 @@ pub(super) async fn check_closed(
     if !sides.part.record.is_proposal() {
         return Ok(());
     }
-    let (fork, locked) = (sides.theirs(), merger.zone.file_locks.locked());
-    for change in changes {
-        let database = database_of(&change.path);
-        if change.new.is_none() || database == change.path {
-            continue;
-        }
-        let Ok(path) = path::normalize(database) else {
-            continue;
+    for (_, database) in locked_databases(merger, sides.theirs(), sides.root()).await? {
+        let is_companion = |it: &TreeChange| {
+            it.new.is_some() && it.path != database && database_of(&it.path) == database
         };
-        let found = Box::pin(resolve(&fork, path, false)).await?.found().ok();
-        if let Some(entry) = found
-            && locked.contains(&entry.ino)
-            && let Some(inode) = fork.inode(entry.ino).await?
-            && is_database(fork.tree, &inode.record).await?
-        {
-            let error = Error::conflict(
-                "nothing was accepted, because the author still has an SQLite database open; review \
-                 again when it is closed, or accept only the other paths",
-            );
-            let rest = database.strip_prefix(&sides.fork_path).unwrap_or(database);
+        if changes.iter().any(is_companion) {
+            let message = "nothing was accepted, because the author still has an SQLite database open; \
+                           review again when it is closed, or accept only the other paths";
+            let rest = database.strip_prefix(&sides.fork_path).unwrap_or(&database);
             let shared = format!("{}{rest}", sides.target.path.trim_end_matches('/'));
-            return Err(match readable_paths(merger, vec![shared]).await?.pop() {
-                Some(path) => error.with("path", path),
-                None => error,
-            });
+            return refuse(merger, message, shared).await;
         }
     }
     Ok(())
+}
+
+/// Refuses to change a database of the target under a program, which would go on from the pages that it has
+/// cached, and write them over the merged ones.
+pub(super) async fn check_closed_in_target(
+    merger: &Session,
+    sides: &Sides<'_>,
+    report: &MergeReport,
+) -> Result<()> {
+    let (target, top) = (View::latest(&merger.zone), sides.target.ino);
+    let mut in_use = locked_databases(merger, target, top).await?;
+    if !report.conflicts.is_empty() {
+        // An idle connection detects changes by a counter, which both sides may have brought to the same value.
+        let written = merger.zone.handles.written_by_others(None);
+        let open = databases_among(written, target, top).await?.into_iter();
+        in_use.extend(open.filter(|(_, path)| report.conflicts.iter().any(|it| it.path == *path)));
+    }
+    for (_, database) in in_use {
+        let is_changed = |it: &MergeChange| {
+            let mut paths = it.old_path.iter().chain([&it.path]);
+            !matches!(it.kind, Attributes | Metadata) && paths.any(|it| database_of(it) == database)
+        };
+        if report.changes.iter().any(is_changed) {
+            let message = "nothing was merged, because a program has an SQLite database open that the \
+                           merge would change; close it, and repeat the command";
+            return refuse(merger, message, database).await;
+        }
+    }
+    Ok(())
+}
+
+/// Refuses, for the same reason, an update that may change a database that is in use in the fork.
+pub(super) async fn check_closed_in_fork(
+    updater: &Session,
+    sides: &Sides<'_>,
+    request: &UpdateFork,
+) -> Result<()> {
+    for (ino, database) in locked_databases(updater, sides.theirs(), sides.root()).await? {
+        let base = sides.before_of(ino);
+        let former = base.path_within(ino, sides.root()).await?;
+        let former = former.as_ref().map_or(&database, |(path, _)| path);
+        let in_origin = etags(sides.inherited_next(), former).await?;
+        let origin_wins = request.discard || request.strategy == MergeStrategy::Ours;
+        let may_replace =
+            origin_wins && in_origin[0].is_some() || in_origin != etags(base, former).await?;
+        if may_replace && in_origin != etags(sides.theirs(), &database).await? {
+            let message = "nothing was updated, because a program has an SQLite database open that \
+                           the update would change; close it";
+            return refuse(updater, message, database).await;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the databases on which a program has a lock. In WAL mode, a connection holds one until it closes, and
+/// otherwise during each transaction.
+async fn locked_databases(
+    session: &Session,
+    view: View<'_>,
+    directory: u64,
+) -> Result<Vec<(u64, String)>> {
+    let locked = Vec::from_iter(session.zone.file_locks.locked());
+    databases_among(locked, view, directory).await
+}
+
+/// Returns the inodes that are databases below a directory, with their paths.
+async fn databases_among(
+    inos: Vec<u64>,
+    view: View<'_>,
+    directory: u64,
+) -> Result<Vec<(u64, String)>> {
+    let mut databases = Vec::new();
+    for ino in inos {
+        if let Some((path, _)) = view.path_within(ino, directory).await?
+            && let Some(inode) = view.inode(ino).await?
+            && is_database(view.tree, &inode.record).await?
+        {
+            databases.push((ino, path));
+        }
+    }
+    Ok(databases)
+}
+
+/// Fails with a conflict, which names the database if the caller may read it.
+async fn refuse(session: &Session, message: &'static str, database: String) -> Result<()> {
+    let error = Error::conflict(message);
+    Err(match readable_paths(session, vec![database]).await?.pop() {
+        Some(path) => error.with("path", path),
+        None => error,
+    })
+}
+
+/// Returns the etags of a database and then of its companions, as far as they exist.
+async fn etags(view: View<'_>, database: &str) -> Result<Vec<Option<Bytes>>> {
+    let mut etags = Vec::new();
+    for ending in [""].into_iter().chain(COMPANIONS) {
+        let file = file(view, &format!("{database}{ending}")).await?;
+        etags.push(file.map(|it| it.etag));
+    }
+    Ok(etags)
 }
 
 /// Returns a database and then its journals, as far as they have content.
 async fn files(view: View<'_>, database: &str) -> Result<Vec<Option<InodeRecord>>> {
     let mut files = Vec::new();
     for ending in [""].into_iter().chain(LOGS) {
-        let path = format!("{database}{ending}");
-        let found = match path::normalize(&path) {
-            Ok(path) => Box::pin(resolve(&view, path, false)).await?.found().ok(),
-            Err(_) => None,
-        };
-        let inode = match found {
-            Some(entry) => view.inode(entry.ino).await?,
-            None => None,
-        };
-        files.push(inode.map(|it| it.record.clone()).filter(|it| it.size > 0));
+        let file = file(view, &format!("{database}{ending}")).await?;
+        files.push(file.filter(|it| it.size > 0));
     }
     Ok(files)
+}
+
+async fn file(view: View<'_>, path: &str) -> Result<Option<InodeRecord>> {
+    let Ok(path) = path::normalize(path) else {
+        return Ok(None);
+    };
+    let Ok(entry) = Box::pin(resolve(&view, path, false)).await?.found() else {
+        return Ok(None);
+    };
+    Ok(view.inode(entry.ino).await?.map(|it| it.record.clone()))
 }

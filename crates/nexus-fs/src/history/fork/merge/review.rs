@@ -285,7 +285,7 @@ async fn compare(
         Some(readable) => (readable.text, readable.notes),
         None if diff.binary.is_some() => {
             return Err(Error::limit(
-                "the content is binary; only its size and etag are shown",
+                "the content is binary, so its lines are not compared",
             ));
         }
         None => {

@@ -14,6 +14,7 @@ use nexus_service_api::{Action, Context};
 
 use super::commit::may_be_outdated;
 use super::contents::Texts;
+use super::databases::check_closed_in_fork;
 use super::history::is_collected;
 use super::plan::{Causes, Plan};
 use super::rehearsal::readable_paths;
@@ -114,7 +115,7 @@ impl<'a> Sides<'a> {
     }
 
     /// Returns a view of what the fork inherits after the update.
-    fn inherited_next(&self) -> View<'a> {
+    pub(super) fn inherited_next(&self) -> View<'a> {
         let epoch = Epoch {
             since: self.merged,
             base: self.merged,
@@ -156,6 +157,7 @@ impl<'r> Job<'r> {
         if self.session.zone.is_behind(&sides.part).await? {
             Box::pin(restrictions::check_readers(&tx, &sides)).await?;
         }
+        Box::pin(check_closed_in_fork(session, &sides, request)).await?;
         let planned = Box::pin(self.plan(&mut trial, &sides, &rows, texts)).await;
         let mut outcome = match planned {
             Err(error) if may_be_outdated(&trial, sides.merged, &error).await? => {
