@@ -8,7 +8,7 @@ import { encodeQuery } from "./lib/paths.js";
 import { go, here, route, takeFragment } from "./lib/router.js";
 import { useStore } from "./lib/store.js";
 import { switchTheme } from "./lib/theme.js";
-import { askToDrop, askToKeep } from "./review/keep.js";
+import { askToDrop, askToKeep, PROJECT } from "./review/keep.js";
 import { review, useSelection } from "./review/review.js";
 import { act, Overlays } from "./ui/overlays.js";
 import { button, checkbox, pageHead } from "./ui/parts.js";
@@ -49,8 +49,8 @@ function RunPage() {
     );
   return show(loaded, (run) => {
     const { name, folder, running, files, commits, notes } = run;
-    const paths = selection.paths.length ? selection.paths : files.map((it) => it.path);
-    const keepsCommits = commits.length > 0 && !selection.paths.length;
+    const everything = [...(run.changes_project || commits.length ? [PROJECT] : []), ...files.map((it) => it.path)];
+    const paths = selection.paths.length ? selection.paths : everything;
     const disabled = !paths.length;
     return [
       pageHead(
@@ -60,11 +60,7 @@ function RunPage() {
         button("Switch theme", switchTheme, { icon: "SunMoon", iconOnly: true }),
         button("End review", () => act(() => requestJson("POST", "/run/finish", {}).then(() => setFinished(true)))),
         button(`Drop ${selection.label}`, () => askToDrop(run, paths), { icon: "Trash2", disabled }),
-        button(`Keep ${selection.label}`, () => askToKeep(run, paths, keepsCommits), {
-          icon: "Check",
-          style: "primary",
-          disabled: disabled && !keepsCommits,
-        }),
+        button(`Keep ${selection.label}`, () => askToKeep(run, paths), { icon: "Check", style: "primary", disabled }),
       ),
       running && notice("info", "A command is still running, and may change more.", button("Refresh", refresh)),
       commits.length > 0 &&
@@ -86,7 +82,7 @@ function RunPage() {
         selection,
         actions: ({ path }) => [
           button("Drop", () => askToDrop(run, [path]), { disabled }),
-          button("Keep", () => askToKeep(run, [path], false), { disabled }),
+          button("Keep", () => askToKeep(run, [path]), { disabled }),
         ],
       }),
     ];

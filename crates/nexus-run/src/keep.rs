@@ -105,6 +105,15 @@ pub struct Outcome {
     pub in_place: bool,
 }
 
+impl Outcome {
+    /// Returns whether a conflict is between lines, which [`KeepOptions::markers`] would mark.
+    #[must_use]
+    pub fn has_conflicting_lines(&self) -> bool {
+        let mut conflicts = self.conflicts.iter();
+        conflicts.any(|it| it.reason == plan::SAME_LINES)
+    }
+}
+
 impl Run {
     /// Writes changes to the real files.
     ///

@@ -10,6 +10,7 @@ use crate::diff::{FileDiff, sides};
 use crate::dropping::{Dropped, check_not_empty, parents_of};
 use crate::failure::Context;
 use crate::file_state::{self, FileState, Stamp, is_directory};
+use crate::git;
 use crate::keep::{KeepOptions, OnConflict, Outcome};
 use crate::paths::{AnyPath, readable};
 use crate::requests::{Reply, Request};
@@ -46,6 +47,10 @@ pub struct Overview {
     pub may_be_torn: bool,
     /// The changed files and links, sorted by path.
     pub files: Vec<(Mark, String)>,
+    /// Whether anything in the project has changed, including directories and the files that are not listed.
+    pub changes_project: bool,
+    /// The directories that `files` says nothing about: those that are empty, or have other permissions.
+    pub directories: Vec<String>,
     /// The commits, the remarks and the omitted files. It has no diffs.
     pub review: Review,
 }
@@ -130,16 +135,32 @@ impl Reviewer {
         let (run, everything) = (&self.run, Selection(BTreeSet::new()));
         let version = run.version()?;
         let (mut filter, mut files) = (Filter::new(run, &everything, all)?, Vec::new());
-        for change in run.effective_changes(run.state.stage.changes())? {
+        let (changes, mut directories) = (
+            run.effective_changes(run.state.stage.changes())?,
+            Vec::new(),
+        );
+        let is_in_project = |it: &Change| it.path.starts_with(&run.state.project);
+        let parents = parents_of(&changes.iter().map(|it| it.path.clone()).collect());
+        for change in &changes {
             let modes =
                 [&change.from, &change.to].map(|it| it.as_ref().and_then(FileState::git_mode));
             let mark = match modes {
-                [None, None] => continue,
+                [None, None] => {
+                    let is_implied = parents.contains(&change.path)
+                        && (change.from.is_none() || change.to.is_none());
+                    if !is_implied
+                        && is_in_project(change)
+                        && git::directory_of(&change.path).is_none()
+                    {
+                        directories.push(run.shown(&change.path));
+                    }
+                    continue;
+                }
                 [None, _] => Mark::Added,
                 [_, None] => Mark::Deleted,
                 _ => Mark::Modified,
             };
-            if filter.shows(&change) {
+            if filter.shows(change) {
                 files.push((mark, run.shown(&change.path)));
             }
         }
@@ -156,6 +177,8 @@ impl Reviewer {
             in_place: run.is_in_place(),
             may_be_torn: run.may_be_torn(),
             files,
+            changes_project: changes.iter().any(is_in_project),
+            directories,
             review,
         })
     }
@@ -254,9 +277,11 @@ impl Run {
             .entries()
             .filter(|it| self.fate(settings, it.0).is_reviewed())
         {
+            // A review changes the times of git's objects, and their names stand for their content.
             let file = entry
                 .now
                 .as_ref()
+                .filter(|_| !git::is_object(path))
                 .and_then(|it| self.contents.metadata(it.content()?).ok());
             let written = file.map(|it| (it.len(), file_state::changed(&it)));
             (path, format!("{:?}", entry.now), written).hash(&mut hasher);

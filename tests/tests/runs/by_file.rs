@@ -1,7 +1,7 @@
 //! Tests `nexus run drop --path`, and the routes behind the page of `nexus run review`.
 
 use nexus_tests::{Http, Process, WAIT_MAX};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Desk;
 use super::git::REPOSITORY;
@@ -30,16 +30,39 @@ fn a_repository_is_not_dropped_in_part() {
     );
 }
 
-#[test]
-fn the_review_page_signs_in_once_and_keeps_and_drops_files() {
-    let desk = Desk::with("mkdir d; echo old | tee a d/x");
-    desk.exec("r", "echo new | tee a 'b\tc'; rm -r d");
+/// Starts `nexus run review`, and returns it with a client that has its login token, and that token.
+fn review(desk: &Desk) -> (Process, Http, Value) {
     let process = Process::start(desk.nexus().args(["run", "review", "--print"]));
     let link = process.wait_for_line("the link", WAIT_MAX, |line| {
         line.strip_prefix("http://").map(str::to_owned)
     });
-    let (address, token) = link.split_once("/console/#login=").unwrap();
-    let (http, login) = (Http::new(address, token), json!({"token": token}));
+    let (address, token) = link.split_once("/console/#login=").expect("it signs in");
+    (process, Http::new(address, token), json!({"token": token}))
+}
+
+#[test]
+fn the_review_page_keeps_a_run_that_has_commits() {
+    let desk = Desk::with(REPOSITORY);
+    desk.exec("r", "echo more | tee -a a b; git commit -qam agent");
+    desk.sh("echo mine > c; git add c; git commit -qm mine");
+    let (_process, http, login) = review(&desk);
+    let signed_in = http.post("/run/login", &login).ok().json();
+    let http = http.with_key(signed_in["secret"].as_str().unwrap());
+    let version = || http.get("/run/changes").ok().json()["version"].clone();
+    let kept = http.post("/run/keep", &json!({"paths": ["a"], "version": version()}));
+    assert_eq!(kept.ok().json()["files"], 1);
+    let mut all = json!({"paths": ["."], "version": version(), "dry_run": true});
+    http.post("/run/keep", &all).ok();
+    all["dry_run"] = false.into();
+    http.post("/run/keep", &all).ok();
+    desk.sh(r#"has "$(git log nexus/r --format=%s)" agent; has "$(cat a)" more; git fsck"#);
+}
+
+#[test]
+fn the_review_page_signs_in_once_and_keeps_and_drops_files() {
+    let desk = Desk::with("mkdir d; echo old | tee a d/x");
+    desk.exec("r", "echo new | tee a 'b\tc'; rm -r d");
+    let (process, http, login) = review(&desk);
     http.get("/console/").ok();
     assert_eq!(http.get("/run/changes").status, 401);
     let other_host = b"GET /console/ HTTP/1.1\r\nHost: other.test\r\nConnection: close\r\n\r\n";
@@ -71,16 +94,32 @@ fn the_review_page_signs_in_once_and_keeps_and_drops_files() {
     assert!(process.wait_for_end(WAIT_MAX).success());
 }
 
-#[test]
-fn a_run_is_reviewed_in_the_browser() {
-    let desk = Desk::with("echo old | tee good bad later");
-    desk.exec("r", "echo by the agent | tee good bad later");
+/// Opens the review of the run `r` in the browser, and plays a script of the console's tests.
+fn browse(desk: &Desk, script: &str) {
     let process = Process::start(desk.nexus().args(["run", "review", "r", "--print"]));
     let link = process.wait_for_line("the link", WAIT_MAX, |line| {
         line.starts_with("http://").then(|| line.to_owned())
     });
-    nexus_tests::run(crate::console::script("run").env("LINK", link));
+    nexus_tests::run(crate::console::script(script).env("LINK", link));
     assert!(process.wait_for_end(WAIT_MAX).success());
+}
+
+#[test]
+fn all_of_a_run_in_place_is_dropped_in_the_browser() {
+    let desk = Desk::with(REPOSITORY);
+    desk.sh(r#"echo .env >> .gitignore; echo good > .env; mkdir -p private .git/hooks
+        nexus run --in-place --name r -- sh -ec 'echo more >> a; git commit -qam agent; echo bad > .env
+            touch .git/hooks/pre-commit; mkdir logs; chmod 700 private'"#);
+    browse(&desk, "drop-run");
+    desk.sh(r#"same "$(cat .env) $(stat -c %a private)" "good 755"; test ! -e logs; test ! -e .git/hooks/pre-commit
+        lacks "$(git log --format=%s)" agent; lacks "$(cat a)" more; git fsck"#);
+}
+
+#[test]
+fn a_run_is_reviewed_in_the_browser() {
+    let desk = Desk::with("echo old | tee good bad later");
+    desk.exec("r", "echo by the agent | tee good bad later");
+    browse(&desk, "run");
     desk.sh(r#"same "$(echo $(grep -l agent *))" good
         nexus run keep r; same "$(echo $(grep -l agent *))" "good later""#);
 }

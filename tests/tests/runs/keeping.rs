@@ -53,7 +53,7 @@ fn a_write_from_a_stale_read_is_a_conflict() {
         inside 'until grep -q mine dir/a; do :; done; echo run >> dir/a'
         leave
         refused "text: it was changed outside the run, and the run replaced it" nexus run keep r
-        nexus run keep r dir
+        lacks "$said" --markers; nexus run keep r dir
         same "$(xargs < dir/a) $(tail -1 text)" "a mine run mine""#);
 }
 

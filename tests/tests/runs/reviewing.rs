@@ -34,7 +34,8 @@ fn hunks_are_picked_and_conflicts_are_marked() {
         same "$(nexus run diff r text | grep '^[+-][0-9a-z]' | xargs)" "-20 +twenty"
         nexus run undo r; same "$(cat text)" "$(seq 40)"; has "$(nexus run diff r text)" +two
         sed -i s/^1$/mine/ other; sed -i s/^30$/thirty/ text
-        said=$(nexus run keep r || true); has "$said" "conflict  other"; same "$(echo "$said" | grep merged || true)" ""
+        said=$(nexus run keep r || true); has "$said" "conflict  other"; has "$said" --markers
+        same "$(echo "$said" | grep merged || true)" ""
         refused "markers   other" nexus run keep r --markers
         same "$(head -7 other | cut -c1-4 | xargs) $(grep -c '[a-z]' text)" "<<<< mine |||| 1 ==== run >>>> 4""#,
     );

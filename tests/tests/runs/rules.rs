@@ -1,5 +1,7 @@
 //! Tests the access rules of a run. Rules apply to paths, and the most specific rule wins.
 
+use nexus_tests::Home;
+
 use super::Desk;
 
 const HOME: &str = "mkdir -p ~/.ssh ~/other ~/notes/deep docs/made; echo key > ~/.ssh/id; echo hosts > ~/.ssh/known_hosts
@@ -17,6 +19,17 @@ fn secrets_are_not_there_unless_the_user_says_so() {
         same "$(NEXUS_API_KEY=sk-1 nexus run -q -- sh -c 'echo "${NEXUS_API_KEY:-none}"')" none
         sed -i 's|"~/.ssh", ||' $DESK/config/nexus/run-defaults.toml
         same "$(nexus run -q -- cat ~/.ssh/id)" key"#,
+    );
+}
+
+#[test]
+fn a_nodes_data_folder_is_hidden() {
+    let home = Home::new();
+    assert!(home.start().stop().success());
+    Desk::with(&format!("cp -r '{}' nexus-data", home.data().display())).sh(
+        r#"mkdir ~/nexus-data; nexus run -- ls ~/nexus-data; same "$(nexus run -q -- ls)" ""
+        git init -q; touch junk; nexus run --name r -- git clean -fdx; nexus run keep r; same "$(ls)" nexus-data
+        nexus run --read-only nexus-data -- cat nexus-data/FORMAT"#,
     );
 }
 

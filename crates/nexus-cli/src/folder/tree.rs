@@ -115,7 +115,10 @@ impl Reason {
             Self::Unreadable => "it cannot be read; check its permissions",
             Self::NotUnicode => "its name or target is not UTF-8; rename it",
             Self::Changing => "it kept changing while it was read",
-            Self::Database => "it belongs to an open SQLite database; close the database",
+            Self::Database => {
+                "it belongs to an open SQLite database; close the database, or if a program has only \
+                 left its log behind, run `sqlite3 DATABASE .tables`"
+            }
             Self::DataFolder => "it is a node's data folder",
             Self::Ignored => "yours is ignored, and the node has another; move yours away",
             Self::Reserved => "`.git` and `.nexus-folder` are never transferred",

@@ -10,8 +10,11 @@ import { notice, show } from "../ui/states.js";
 import { h, useState } from "../vendor/core.js";
 import { pathList } from "./leftovers.js";
 
-/** @typedef {{name: string, version: string, folder: string, running: boolean, in_place: boolean, files: import("./change-tree.js").Change[], commits: string[], notes: string[]}} Run */
+/** @typedef {{name: string, version: string, folder: string, running: boolean, in_place: boolean, changes_project: boolean, files: import("./change-tree.js").Change[], commits: string[], notes: string[]}} Run */
 /** @typedef {{files: number, conflicts: {path: string, reason: string}[], lines: {mark: string, path: string, files: number}[], notes: string[]}} Outcome */
+
+/** The path that selects everything in the project, including ignored files, directories and commits. */
+export const PROJECT = ".";
 
 /** @param {{run: Run, paths: string[], warnings: string[]}} props */
 function KeepPreview({ run, paths, warnings }) {
@@ -29,7 +32,7 @@ function KeepPreview({ run, paths, warnings }) {
     el(
       "p.muted",
       run.in_place ? "These changes stay in your folder. " : "These changes are merged into your real files. ",
-      el("code", "nexus run undo"),
+      el("code", `nexus run undo ${run.name}`),
       " reverts the most recent keep.",
     ),
     show(planned, ({ conflicts, lines, notes }) => [
@@ -58,23 +61,30 @@ function KeepPreview({ run, paths, warnings }) {
   ];
 }
 
-/** @type {(run: Run, paths: string[], withCommits: boolean) => void} */
-export function askToKeep(run, paths, withCommits) {
-  if (!withCommits)
+/** @type {(run: Run, paths: string[]) => void} */
+export function askToKeep(run, paths) {
+  if (!paths.includes(PROJECT))
     return openDialog(`Keep ${count(paths.length, "file")}?`, h(KeepPreview, { run, paths, warnings: [] }));
   const warnings = [
-    "This includes the project's ignored files. Changes that you dropped are still in the commits.",
+    ...(run.notes.length ? ["This includes the changes in the project that are not shown."] : []),
+    ...(run.commits.length ? ["Changes that you dropped are still in the commits."] : []),
     ...run.notes,
   ];
-  openDialog("Keep all files and commits?", h(KeepPreview, { run, paths: [".", ...paths], warnings }));
+  const title = run.commits.length ? "Keep all files and commits?" : "Keep all changes?";
+  openDialog(title, h(KeepPreview, { run, paths, warnings }));
 }
 
 /** @type {(run: Run, paths: string[]) => void} */
-export const askToDrop = ({ version, commits, in_place }, paths) =>
-  ask(`Drop the changes to ${count(paths.length, "file")}?`, {
-    text: `The run discards these changes${commits.length ? ", except in its commits" : ""}. Your real files ${in_place ? "are restored" : "stay as they are"}.`,
+export function askToDrop({ version, commits, in_place }, paths) {
+  const isAll = paths.includes(PROJECT);
+  const what = isAll
+    ? `all changes in the project, also those that are not shown${commits.length ? ", and its commits" : ""}`
+    : `these changes${commits.length ? ", except in its commits" : ""}`;
+  ask(isAll ? "Drop all changes?" : `Drop the changes to ${count(paths.length, "file")}?`, {
+    text: `The run discards ${what}. Your real files ${in_place ? "are restored" : "stay as they are"}.`,
     submit: "Drop",
     isDangerous: true,
     action: async () =>
       report(`Dropped ${count((await requestJson("POST", "/run/drop", { paths, version })).files, "file")}.`),
   });
+}

@@ -22,7 +22,7 @@ use crate::stage::Change;
 
 const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
 const WRITTEN: &str = "it belongs to a database that was also written outside the run";
-const SAME_LINES: &str =
+pub(super) const SAME_LINES: &str =
     "the same or neighbouring lines, or related keys, were also changed outside the run";
 pub(super) const STALE: &str =
     "it was changed outside the run, and the run replaced it without reading that change";

@@ -21,6 +21,8 @@ const DEFAULTS: &str = include_str!("defaults.toml");
 const DEFAULTS_FILE: &str = "run-defaults.toml";
 pub(super) const USER_FILE: &str = "run.toml";
 pub(super) const PROJECT_FILE: &str = ".nexus/run.toml";
+/// Where a node keeps its data by default, within the folder in which it starts.
+const NODE_DATA: &str = "nexus-data";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A rule file, or one `[[project]]` section of the user's file.
@@ -141,6 +143,15 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
     let complete = |mut rules: Rules| -> Result<Rules> {
         for secret in &secrets {
             rules.add_implied(secret)?;
+        }
+        // A node's data folder has everybody's files, without their roles.
+        for path in [project, &places.home].map(|it| it.join(NODE_DATA)) {
+            if path.join("FORMAT").is_file() {
+                for path in [resolved(&path), path] {
+                    let access = Access::Hidden;
+                    rules.add_implied(&Rule { access, path })?;
+                }
+            }
         }
         for folder in super::links::writable_elsewhere(places, project) {
             if rules.verdict(&folder, &|_| true).from.parent().is_none() {

@@ -241,7 +241,8 @@ fn command(
 pub(super) fn spawn(mut command: Command) -> Result<Pid> {
     match command.spawn() {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let message = "there is no such program, or a rule hides it";
+            let message = "there is no such program, or the run hides it, as it does those in /tmp \
+                           and /var/tmp; `--read-only FOLDER` shows a folder";
             Err(Error::not_found(message).with("program", command.get_program().display()))
         }
         child => Ok(Pid::from_child(

@@ -91,6 +91,7 @@ impl Keep {
             {
                 return Ok(());
             }
+            report::note("what follows, and its undo, concern only the files outside the node");
         }
         show::warn_if_torn(run.may_be_torn());
         if patch {

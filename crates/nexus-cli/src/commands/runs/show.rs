@@ -349,8 +349,14 @@ pub(super) fn outcome(app: &mut App, name: &str, reply: &Reply, way: Direction) 
 
 fn conclusion(name: &str, outcome: &Outcome, way: Direction) -> String {
     let files = count(outcome.files, "file");
-    let ways = "--markers writes conflicting lines for you to resolve, --skip-conflicts keeps the other \
-                changes, --force uses the run's files, and --branch puts its work on a git branch";
+    let markers = match outcome.has_conflicting_lines() {
+        true => "--markers writes conflicting lines for you to resolve, ",
+        false => "",
+    };
+    let ways = format!(
+        "{markers}--skip-conflicts keeps the other changes, --force uses the run's files, and --branch \
+         puts its work on a git branch"
+    );
     match (way, outcome.applied) {
         (Direction::Keep | Direction::DryRun, true) if outcome.files == 0 => {
             format!("no changes of {name} are left to keep, or none were chosen")

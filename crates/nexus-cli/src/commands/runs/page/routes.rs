@@ -102,6 +102,10 @@ fn changes(overview: &Overview) -> Value {
     let mut notes = review.remarks.clone();
     notes.extend(overview.may_be_torn.then(|| show::TORN.to_owned()));
     notes.extend(review.omitted.iter().map(reviewing::not_shown));
+    notes.extend(overview.directories.first().map(|first| {
+        let all = overview.directories.len();
+        format!("not shown: directories that are empty or have other permissions, such as {first} ({all} in all)")
+    }));
     json!({
         "name": overview.name,
         "version": overview.version,
@@ -109,6 +113,7 @@ fn changes(overview: &Overview) -> Value {
         "running": overview.running,
         "in_place": overview.in_place,
         "files": files,
+        "changes_project": overview.changes_project,
         "commits": review.commits,
         "notes": notes,
     })
