@@ -209,3 +209,24 @@ fn a_proposal_does_not_follow_a_database_that_its_author_has_open() {
     assert!(!admin.run(reviewed(&admin).split(' ')).status.success());
     assert_eq!(sql(&person, ""), "1 2");
 }
+
+/// Both sides make one commit, so the counter by which SQLite checks its cache is the same.
+#[test]
+fn the_author_cannot_win_a_conflict_over_a_database_that_is_open_and_idle() {
+    let home = Home::new();
+    let node = home.start();
+    let (admin, secret) = (node.cli(), proposing_key(&node, "coder"));
+    ok(&admin, "mkdir /p");
+    let person = Remote::mount(node.cli());
+    sql(&person, "create table t(x)");
+    let agent = Remote::mount(node.cli_with(&secret));
+    sql(&agent, "insert into t values(2)");
+    agent.unmount();
+    sql(&person, "insert into t values(1)");
+    while_reading(&person, || {
+        let accept = reviewed(&admin) + " --strategy theirs";
+        ok(&admin, &accept.replace("accept", "show"));
+        refused(&admin, &accept, "SQLite database open");
+    });
+    assert_eq!(sql(&person, ""), "1 3");
+}
